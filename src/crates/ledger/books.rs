@@ -78,7 +78,7 @@ fn check_nothing_is_left(source: &dyn Source) -> Result<(), LedgerError> {
             source.journal().map(|it| it.end().0),
             Ok(StreamId::MIN) | Err(Unfit::Missing)
         ),
-        _ => !matches!(source.table(part), Err(Unfit::Missing)),
+        _ => source.has(part),
     };
     Part::all().find(is_left).map_or(Ok(()), |part| {
         Err(LedgerError::Broken(format!(

@@ -22,6 +22,8 @@ pub trait Source {
     fn journal(&self) -> Result<&dyn Journal, Unfit>;
     /// One of its other parts.
     fn table(&self, part: Part) -> Result<&dyn Table, Unfit>;
+    /// Whether anything is in the place of a part. It is asked of any name, however long, so it should keep nothing.
+    fn has(&self, part: Part) -> bool;
     /// What else a call depends on.
     fn environment(&self) -> Environment<'_>;
     /// The end of a lifetime that begins now, in the log's time and by the wall clock. `None` on overflow.

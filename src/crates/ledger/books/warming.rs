@@ -14,6 +14,8 @@ use crate::format::spelling;
 
 /// A table with fewer fields stays in the CPU caches.
 const WARMED_LEN_MIN: u64 = 4096;
+/// Any client can send what looks like a fact, and its legs take more memory than their bytes.
+const FACT_BYTES_MAX: usize = 4096;
 /// It prefetches for so many payments at a time.
 const COUNT_MAX: usize = 16;
 
@@ -40,10 +42,10 @@ impl<'a> Upcoming<'a> {
         }
     }
 
-    /// That of a logged fact, if it is a booking.
+    /// That of a logged fact, if it is a booking of an ordinary size.
     #[must_use]
     pub fn of_fact(logged: &'a [u8]) -> Option<Self> {
-        let reader = &mut Reader(logged);
+        let reader = &mut Reader(Some(logged).filter(|it| it.len() <= FACT_BYTES_MAX)?);
         Occasion::read(reader).filter(|_| reader.accept(b'b'))?;
         let id = reader.text()?;
         let uuid = id

@@ -124,6 +124,10 @@ impl Source for &Memory {
         Ok(self.state.tables.get(&part).ok_or(Unfit::Missing)?)
     }
 
+    fn has(&self, part: Part) -> bool {
+        self.state.tables.contains_key(&part)
+    }
+
     fn environment(&self) -> Environment<'_> {
         Environment {
             now: Occasion {

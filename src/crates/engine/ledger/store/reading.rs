@@ -70,6 +70,13 @@ impl Source for Reading<'_> {
         }
     }
 
+    fn has(&self, part: Part) -> bool {
+        let key = self.keys.name().key(part);
+        self.keyspace
+            .peek(self.database, self.keyspace.key(&key))
+            .is_some()
+    }
+
     fn environment(&self) -> Environment<'_> {
         let keyspace = self.keyspace;
         let (now, policy) = (keyspace.now(), keyspace.access.policy);

@@ -85,14 +85,15 @@ impl Store for Writing<'_, '_> {
     }
 }
 
-/// A part that the books have found without a TTL and of this type, or missing.
+/// A part that the books have found without a TTL and of this type, or missing, or expired.
 #[inline]
 fn verified<'c, C: Collection>(
     context: &'c mut WriteContext<'_>,
     key: Key<'_>,
     part: keyspace::Part<'_, '_>,
 ) -> C::Mut<'c> {
-    if context.keyspace.stored(context.database, key).is_none() {
+    let stored = context.keyspace.stored(context.database, key);
+    if stored.is_none_or(Entry::has_deadline) && !context.exists(key) {
         context.put(key, C::empty().into_value(), Expiry::Never);
     }
     let entry = context
