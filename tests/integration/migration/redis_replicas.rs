@@ -285,7 +285,7 @@ fn only_redis_8_12_is_sent_member_ttls_and_blessings() {
     let whole = [&timed, "SPERSIST s MEMBERS 1 a", "BLESS SET s NO-EVICT"];
     let cases = [
         ("8.12", (35, true), &whole[..]),
-        ("8.8", (2, false), &["SADD s a"]),
+        ("8.8", (2, false), &["SADD s a"][..]),
     ];
     let replicas = cases.map(|(format, expected, _)| {
         run(
