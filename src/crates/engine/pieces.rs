@@ -30,7 +30,7 @@ use crate::keyspace::DatabaseIndex;
 use crate::value::ValueRef;
 
 /// The payload version of a set's piece with TTLs. It needs format level 10.
-pub(crate) const VERSION_OF_MEMBER_TTLS: u16 = 17;
+pub const VERSION_OF_MEMBER_TTLS: u16 = 17;
 /// A larger collection goes in pieces. It is half of the lowest `proto-max-bulk-len`.
 const WHOLE_BYTES_MAX: usize = 512 << 10;
 /// A piece ends at this size, unless it has only one element.

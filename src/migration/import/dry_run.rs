@@ -11,14 +11,17 @@ use std::hash::{BuildHasher, RandomState};
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::options::Options;
 use holdfast_engine::origin::is_search_command;
+use holdfast_engine::pieces::VERSION_OF_MEMBER_TTLS;
 use holdfast_engine::scripts::{ScriptSha, ScriptStore};
 use holdfast_engine::{CommandError, Engine, Keyspace};
 use holdfast_formats::rdb::{self, Part};
 use holdfast_lua::Limits;
 
 use super::commands::{self, Replayer};
+use super::execute::failed;
 use super::source;
 use super::source::{Batch, LargeKey, SourceError};
 use super::{ImportError, in_background, scripts};
@@ -61,6 +64,7 @@ struct Node {
     limits: Limits,
     string_bytes_max: u64,
     options: Options,
+    level: FormatLevel,
     /// How much memory the keys may take.
     bytes_max: Option<usize>,
 }
@@ -79,6 +83,7 @@ impl Node {
             limits: sandbox_limits(config),
             string_bytes_max: keyspace.string_bytes_max,
             options: keyspace.options,
+            level: keyspace.format_level(),
             bytes_max: is_bounded.then(|| {
                 config
                     .maxmemory
@@ -90,6 +95,19 @@ impl Node {
 
 fn bytes_of(entry: &Entry) -> usize {
     entry.allocated_bytes() + TABLE_BYTES_PER_KEY
+}
+
+/// Whether it has a key that a node of release 0.8.0 could not store.
+fn needs_level_ten(batch: &Batch) -> bool {
+    let has_ttls = |payload: &[u8]| rdb::payload_version(payload) == Some(VERSION_OF_MEMBER_TTLS);
+    match batch {
+        Batch::Items(items) => items.iter().any(|item| {
+            matches!(item, Item::Key { payload, is_blessed, .. } if *is_blessed || has_ttls(payload))
+        }),
+        Batch::Piece(_, _, piece) => has_ttls(piece),
+        Batch::End(key) => key.record.is_blessed,
+        Batch::Users(..) | Batch::Volume(..) => false,
+    }
 }
 
 /// What happens to the keys of RDB data.
@@ -119,7 +137,8 @@ struct DryRun<'a> {
 
 impl<'a> DryRun<'a> {
     fn new(node: &'a Node, settings: &'a source::Settings, keys: Keys) -> Self {
-        let mut keyspace = Keyspace::without_log(settings.databases_count, settings.encodings, 0);
+        let mut keyspace =
+            Keyspace::new(settings.databases_count, settings.encodings, 0).at_level(node.level);
         keyspace.set_now_ms(settings.clock.log_ms_at(settings.wall_ms));
         keyspace.scripts = node.scripts.clone();
         keyspace.string_bytes_max = node.string_bytes_max;
@@ -167,6 +186,12 @@ impl<'a> DryRun<'a> {
     }
 
     fn execute_batch(&mut self, batch: &Batch) -> Result<bool, ImportError> {
+        if needs_level_ten(batch) {
+            let allowed = self
+                .keyspace
+                .require_level_ten("blessed keys and TTLs of set members");
+            allowed.map_err(failed("RESTORE"))?;
+        }
         let engine = &mut Engine {
             keyspace: &mut self.keyspace,
             effects: &mut self.effects,

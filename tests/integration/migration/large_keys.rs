@@ -115,6 +115,24 @@ fn every_type_is_imported() {
 }
 
 #[test]
+fn data_that_needs_level_ten_is_refused_before_the_flush() {
+    let (host, mut source) = importer(Host::new("true"));
+    let (old_host, mut client) = importer(Host::used_at_level(9));
+    expect(&mut client, &[("SET old 1", "OK")]);
+    for write in ["SADDEX s EX 9999 MEMBERS 1 a", "BLESS SET s NO-EVICT"] {
+        expect(
+            &mut source,
+            &[("FLUSHALL", "OK"), ("SADD s a", "1"), (write, "1")],
+        );
+        save_as_input(&host, &mut source);
+        fs::copy(host.path("files/input"), old_host.path("files/input")).expect("a file");
+        let error = import(&mut client, "FLUSH").expect("an error");
+        assert!(error.contains("RAFT UPGRADE"), "{error}");
+        expect(&mut client, &[("GET old", "1")]);
+    }
+}
+
+#[test]
 fn indexes_and_change_streams_see_an_imported_key_once() {
     let (host, mut client) = importer(Host::new("true"));
     fill(&mut client);

@@ -115,8 +115,8 @@ impl Harness {
     /// A keyspace that nodes of release 0.8.0 may follow.
     pub(crate) fn at_level_nine() -> Self {
         let mut harness = Self::new();
-        harness.keyspace = Keyspace::new(16, harness.keyspace.encodings, 7);
-        harness.keyspace.raise_format_level(FormatLevel(9));
+        harness.keyspace =
+            Keyspace::new(16, harness.keyspace.encodings, 7).at_level(FormatLevel(9));
         harness.keyspace.set_now_ms(START_MS);
         harness
     }

@@ -85,9 +85,10 @@ fn srem(
 ) -> Result<(), CommandError> {
     let (key, members) = (context.key(args.next()?), args.take_rest());
     let (mut removed, mut lost_ttls) = (0, false);
+    let may_have_ttls = context.keyspace.expiring_hashes_len(context.database) > 0;
     if let Some(mut set) = context.elements_mut::<SetValue>(key, members.iter().copied())? {
         removed = members.iter().filter(|member| set.remove(member)).count();
-        lost_ttls = set.as_ref().ttls().are_lost();
+        lost_ttls = may_have_ttls && set.as_ref().ttls().are_lost();
     }
     if lost_ttls {
         context.field_deadlines_changed(key);

@@ -53,9 +53,12 @@ impl Deadlines {
         self.by_name.iter().map(|it| (it.bytes(), *it.header()))
     }
 
-    /// The earliest deadline.
+    /// The earliest deadline. A captured copy has to search for it.
     pub(super) fn first(&self) -> Option<i64> {
-        self.by_time.iter().next().map(Mark::at_ms)
+        match self.by_time.iter().next() {
+            None if self.len() > 0 => self.iter().map(|(_, at_ms)| at_ms).min(),
+            mark => mark.map(Mark::at_ms),
+        }
     }
 
     /// The latest deadline.
@@ -181,6 +184,7 @@ mod tests {
             (4_999, Some(i64::MAX))
         );
         assert_eq!(deadlines.due_count(1, usize::MAX), 19);
+        assert_eq!(deadlines.to_captured().first(), Some(0));
         let mut announced = Vec::<Box<[u8]>>::new();
         deadlines.for_each_due(999, usize::MAX, &mut |name| announced.push(name.into()));
         let due = deadlines.take_due(999, usize::MAX);

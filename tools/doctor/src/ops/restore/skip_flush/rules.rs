@@ -89,6 +89,7 @@ impl Probe {
                     (b"XRANGE", std::slice::from_ref(id), 1)
                 }
                 (b"sadd", _) => (b"SISMEMBER", arguments, 1),
+                (b"saddex", _) => (b"SISMEMBER", after(b"members", 1), 1),
                 (b"hset" | b"hmset" | b"hsetnx", _) => (b"HEXISTS", arguments, 2),
                 (b"hsetex", _) => (b"HEXISTS", after(b"fields", 1), 2),
                 (b"zadd", [_, _, ..]) if rule(words) != Rule::Always => {
