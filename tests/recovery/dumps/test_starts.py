@@ -25,8 +25,8 @@ def with_checksum(body):
     return body + crc.to_bytes(8, "little")
 
 
-# No packaged server writes RDB 15: a template with a hash, and a payload as HIMPORT logs it.
-NEWER_IMAGE = with_checksum(b"REDIS0015\xf2\x00\x01\x04name\xfe\x00\x20\x01a\x00\x03ann\xff")
+# An RDB version that no server writes yet, with a template and its hash, and a payload as HIMPORT logs it.
+NEWER_IMAGE = with_checksum(b"REDIS0018\xf2\x00\x01\x04name\xfe\x00\x20\x01a\x00\x03ann\xff")
 NEWER_COMMAND = encode("RESTORE", "b", 0, b"\x1f\x01\x01\x04name\x02bo\x0f\x00" + bytes(8), "REPLACE")
 
 
