@@ -411,7 +411,7 @@ fn warn_of_new_losses(previous: Option<&Published>, published: &Published) {
             what = loss.name,
             count = loss.count,
             keys = %loss.named(),
-            "the snapshot holds data that stock Redis 7.0 lacks: it rejects JSON documents, Bloom filters and time series, and drops hash field TTLs and the idempotent ids of streams"
+            "the snapshot holds data that stock Redis 7.0 lacks: it rejects JSON documents, Bloom filters and time series, and drops the TTLs of fields and members, BLESS flags and the idempotent ids of streams"
         );
     }
 }

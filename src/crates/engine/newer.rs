@@ -6,7 +6,7 @@
 //! | file | forms |
 //! |---|---|
 //! | `streams` | logged forms of XADD, XTRIM and XSETID, and idempotent ids |
-//! | `keys` | flushed slots, Roaring bitmaps, payloads, and the commands of types that the engine lacks |
+//! | `keys` | flushed slots, Roaring bitmaps, payloads, Valkey's conditions on field TTLs, and the commands of types that the engine lacks |
 
 mod keys;
 mod streams;
@@ -54,6 +54,7 @@ pub fn translate(
         b"xadd" | b"xtrim" => streams::add_or_trim,
         b"xsetid" => streams::xsetid,
         b"xidmprecord" => streams::xidmprecord,
+        b"hpexpireat" => keys::hpexpireat,
         b"cluster" => keys::flushslot,
         b"trimslots" => keys::trimslots,
         b"bitconvert" => keys::bitconvert,

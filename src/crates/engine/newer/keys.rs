@@ -1,4 +1,5 @@
-//! Translates slot flushes, Roaring bitmaps, payloads with unsupported contents, and commands of unsupported types.
+//! Translates slot flushes, Roaring bitmaps, payloads with unsupported contents, Valkey's conditions on field TTLs,
+//! and commands of unsupported types.
 
 use holdfast_formats::rdb::{self, Part};
 
@@ -154,6 +155,25 @@ pub(super) fn function_restore(out: &mut Output<'_>, words: &[&[u8]]) -> Option<
     }
     for code in &libraries {
         out.push(&[b"FUNCTION", b"LOAD", b"REPLACE", code]);
+    }
+    Some(())
+}
+
+/// Valkey takes XX together with GT or LT. This applies the XX.
+pub(super) fn hpexpireat(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
+    let [name, key, time, one, other, keyword, list @ ..] = words else {
+        return None;
+    };
+    let condition = if is(one, "XX") { other } else { one };
+    let has_both = is_any(condition, &["GT", "LT"]) && (is(one, "XX") || is(other, "XX"));
+    let (fields, []) = counted(list, 1).filter(|_| has_both && is(keyword, "FIELDS"))? else {
+        return None;
+    };
+    let Some(ValueRef::Hash(hash)) = out.value(key) else {
+        return None;
+    };
+    for field in fields.iter().filter(|it| hash.deadline(it).is_some()) {
+        out.push(&[name, key, time, condition, keyword, b"1", field]);
     }
     Some(())
 }

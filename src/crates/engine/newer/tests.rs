@@ -55,6 +55,24 @@ fn translated_slot_flushes_match_the_source_server() {
 }
 
 #[test]
+fn valkeys_xx_applies_together_with_gt_or_lt() {
+    const BEFORE: &str = "HSET h a 1 b 2; HPEXPIREAT h 4000000000005 FIELDS 1 a";
+    for (line, want) in [
+        (
+            "hpexpireat h 4000000000009 XX GT FIELDS 2 a b",
+            ":4000000000009 :-1",
+        ),
+        (
+            "hpexpireat h 4000000000001 lt xx FIELDS 2 a b",
+            ":4000000000001 :-1",
+        ),
+    ] {
+        let log = format!("{BEFORE}; {line}");
+        assert_eq!(after(&log, "HPEXPIRETIME h FIELDS 2 a b"), want, "{line}");
+    }
+}
+
+#[test]
 fn translated_stream_commands_match_the_source_server() {
     // Entry 1 is pending, entry 2 is acknowledged, and entry 3 is unread.
     const BEFORE: &str = "XADD s 1-0 f v; XADD s 2-0 f v; XADD s 3-0 f v; XGROUP CREATE s g 0; \

@@ -14,9 +14,10 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::Key;
 use crate::notify::NotifyClasses;
-use crate::value::Collection;
+use crate::value::{Collection, ValueRef};
 use crate::values::encodings::Encodings;
 use crate::values::set::{SetValue, UnexpiredMembers};
+use crate::values::ttls::Expiring as _;
 
 const EACH_KEY: Argument = Argument::key("key").multiple();
 const KEYS: &[Argument] = &[EACH_KEY];
@@ -218,6 +219,28 @@ impl Algebra {
         set_of(filter.iter().flat_map(Filter::iter), encodings)
     }
 
+    /// Like [`Self::to_set`], with TTLs. A member gets the latest of its TTLs in a union, and the earliest in
+    /// an intersection. A set in which it has none does not count.
+    fn to_stored(self, sets: &Sets<'_>, encodings: &Encodings) -> SetValue {
+        let mut result = self.to_set(sets, encodings);
+        let mut timed = Vec::from_iter(sets.iter().flatten());
+        timed.retain(|set| set.stored.ttls().any());
+        if self == Self::Union {
+            for set in timed {
+                ValueRef::Set(set.stored).for_each_deadline(|member, at_ms| {
+                    let latest = result.as_ref().deadline(member).max(Some(at_ms));
+                    result.set_deadline(member, latest, encodings.seed);
+                });
+            }
+        } else if !timed.is_empty() {
+            for member in Vec::from_iter(result.as_ref().iter().map(Element::to_vec)) {
+                let times = timed.iter().filter_map(|set| set.stored.deadline(&member));
+                result.set_deadline(&member, times.min(), encodings.seed);
+            }
+        }
+        result
+    }
+
     fn answer(
         self,
         context: &ReadContext<'_>,
@@ -299,7 +322,7 @@ impl Algebra {
             .map(|key| context.key(key))
             .collect();
         let encodings = context.encodings();
-        let result = self.to_set(&sets(&context.reading(&keys), &keys)?, &encodings);
+        let result = self.to_stored(&sets(&context.reading(&keys), &keys)?, &encodings);
         let count = result.as_ref().len();
         if count > 0 {
             context.overwrite(destination, result.into_value());

@@ -4,6 +4,7 @@
 use std::fs::File;
 use std::io::{BufReader, Read, Seek as _};
 
+use holdfast_engine::commands::generic::bless;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::pieces::{self, SharedValue, Splitter, Step, Upload};
 use holdfast_engine::saved::KeyPrefix;
@@ -116,21 +117,18 @@ impl ValueLoad<'_> {
         let last = last.map_err(|Refused(reason)| FormatError::Refused { at, reason })?;
         if is_split {
             stage(&last)?;
-            return Ok(upload.end(length, key.expires_at_ms, &[], run)?);
+            upload.end(length, key.expires_at_ms, &[], &mut run)?;
+        } else {
+            on_small(&last);
+            let ttl = key.expires_at_ms.unwrap_or(0).to_string();
+            let payload = payload_of(last.as_ref());
+            drop(last);
+            run(&[b"RESTORE", &key.key, ttl.as_bytes(), &payload, b"ABSTTL"])?;
         }
-        on_small(&last);
-        let (ttl, payload) = (
-            key.expires_at_ms.unwrap_or(0).to_string(),
-            payload_of(last.as_ref()),
-        );
-        drop(last);
-        Ok(run(&[
-            b"RESTORE",
-            &key.key,
-            ttl.as_bytes(),
-            &payload,
-            b"ABSTTL",
-        ])?)
+        if key.is_blessed {
+            run(&bless::effect(&key.key))?;
+        }
+        Ok(())
     }
 }
 

@@ -78,6 +78,27 @@ fn expired_members_are_hidden_until_their_removal_is_logged() {
 }
 
 #[test]
+fn a_stored_result_keeps_the_ttls() {
+    let mut harness = Harness::new();
+    for line in [
+        "SADDEX a PX 5 MEMBERS 3 x y z",
+        "SADDEX b PX 9 MEMBERS 1 x",
+        "SADD b y w",
+    ] {
+        harness.run(line);
+    }
+    for (line, ttls) in [
+        ("SUNIONSTORE d a b", "*4|:9|:5|:5|:-1"),
+        ("SINTERSTORE d b a", "*4|:5|:5|:-2|:-2"),
+        ("SDIFFSTORE d a b", "*4|:-2|:-2|:5|:-2"),
+    ] {
+        harness.run(line);
+        assert_eq!(harness.run("SPTTL d MEMBERS 4 x y z w"), ttls, "{line}");
+        harness.keyspace.check_indexes(line);
+    }
+}
+
+#[test]
 fn the_key_goes_with_its_last_member() {
     let mut harness = Harness::new();
     harness.listen();
