@@ -53,7 +53,7 @@ mod ziplist;
 pub(crate) use input::Input;
 
 pub use array::{ARRAY_ID, array_len};
-pub use bitmap::{BAD_BITMAP, BITMAP_ID, LONG_BITMAP_ID, bitmap_string};
+pub use bitmap::{BAD_BITMAP, BITMAP_ID, LONG_BITMAP_ID, bitmap_bytes, bitmap_string};
 pub use block_mark::BlockMark;
 pub use block_scan::{BlockScan, MarkedBlock};
 pub use codes::TYPE_CODE_MAX;

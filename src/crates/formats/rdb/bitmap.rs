@@ -24,6 +24,13 @@ const STRING_BYTES_MAX: u64 = 512 << 20;
 /// Redis numbers bits with an `i64`.
 const BITMAP_BYTES_MAX: u64 = i64::MAX.unsigned_abs() / 8;
 
+/// The length of the string of a payload of [`BITMAP_ID`].
+#[must_use]
+pub fn bitmap_bytes(payload: &[u8]) -> Option<u64> {
+    let mut input = Input::resume(payload, u64::try_from(payload.len()).ok(), 0);
+    input.length().ok()
+}
+
 /// The string with the bits of a payload of [`BITMAP_ID`]. `None` if it is no such payload.
 #[must_use]
 pub fn bitmap_string(payload: &[u8]) -> Option<Vec<u8>> {

@@ -109,7 +109,9 @@ fn carry_out(
     }
     for (count, Move { from, to }) in route.moves.iter().enumerate() {
         if let Err(error) = interrupt.check().and_then(|()| move_file(from, to)) {
-            let mut done = route.moves[..count].iter().rev();
+            // A sync can fail after its rename.
+            let has_moved = from.symlink_metadata().is_err() && to.symlink_metadata().is_ok();
+            let mut done = route.moves[..count + usize::from(has_moved)].iter().rev();
             done.try_for_each(|it| move_file(&it.to, &it.from))
                 .map_err(|failure| DoctorError::NothingDone {
                     path: route.kept.clone(),

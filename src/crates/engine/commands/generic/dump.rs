@@ -280,6 +280,10 @@ fn read_payload(context: &WriteContext<'_>, payload: &[u8]) -> Result<(Value, bo
     let mut sink = PayloadSink {
         builder,
         absent: None,
+        string_bytes_max: match context.keyspace.mode() == Mode::Replay {
+            true => u64::MAX,
+            false => context.keyspace.string_bytes_max,
+        },
         is_newer: !matches!(rdb::payload_version(payload), Some(..=13 | 80))
             || is_new_type(payload),
     };
@@ -297,12 +301,20 @@ fn read_payload(context: &WriteContext<'_>, payload: &[u8]) -> Result<(Value, bo
 struct PayloadSink<'e> {
     builder: ValueBuilder<'e>,
     absent: Option<&'static str>,
+    /// A few bytes of a Roaring bitmap can stand for a string of any length.
+    string_bytes_max: u64,
     is_newer: bool,
 }
 
 impl ValueSink for PayloadSink<'_> {
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
         self.absent = match &part {
+            Part::Module { id, payload }
+                if *id == rdb::BITMAP_ID
+                    && rdb::bitmap_bytes(payload) > Some(self.string_bytes_max) =>
+            {
+                Some("a Roaring bitmap that is longer than proto-max-bulk-len")
+            }
             Part::Module { id, .. } => saved::absent_module(*id),
             _ => None,
         };

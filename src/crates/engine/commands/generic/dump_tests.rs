@@ -37,6 +37,19 @@ fn restore_and_dump_round_trip_redis_payloads() {
 }
 
 #[test]
+fn a_roaring_bitmap_is_restored_as_a_string_within_the_limit_on_strings() {
+    // Sixty bytes without a set bit.
+    let mut payload = b"\x21\x3c\x08\0\0\0\0\0\0\0\0\x11\x00".to_vec();
+    payload.extend(holdfast_formats::crc64(0, &payload).to_le_bytes());
+    let mut harness = Harness::new();
+    assert_eq!(restore(&mut harness, &payload, "a 0", ""), "+OK");
+    assert_eq!(harness.run("STRLEN a"), ":60");
+    harness.keyspace.string_bytes_max = 59;
+    let reply = restore(&mut harness, &payload, "b 0", "");
+    assert!(reply.contains("proto-max-bulk-len"), "{reply}");
+}
+
+#[test]
 fn a_dumped_stream_has_the_padded_back_length_in_every_mode() {
     let mut harness = Harness::new();
     harness.run(&format!("XADD s 1 f {}", "x".repeat(16_378)));
