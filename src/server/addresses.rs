@@ -31,7 +31,8 @@ fn of_node(config: &Config, claim: &Claim) -> Addresses {
             local if is_loopback(local) => format!("{local} on {host}"),
             address => address.clone(),
         };
-        addresses.insert(format!("node {}", listed.id), address);
+        // A backup merges these by key, and one node's outdated list must not replace another's.
+        addresses.insert(format!("node {} as listed by {id}", listed.id), address);
     }
     if addresses.is_empty() {
         let listener = match (config.client_port(), &config.unix_socket) {

@@ -1,8 +1,9 @@
 //! Keeps a copy that runs elsewhere out of the backup, whether or not its original has an uploader.
 //!
 //! Each generation records where its database runs. A node may continue it if it has one of those
-//! addresses in its `cluster` list, or as its own, and the record then follows that node's.
+//! addresses in its `cluster` list, or as its own, and then updates its own part of the record.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use holdfast_files::Addresses;
@@ -26,7 +27,8 @@ pub(super) fn check(store: &dyn Store, own: &Addresses) -> Result<(), BackupErro
     };
     let shown = |addresses: &Addresses| {
         let nodes = addresses.0.iter().filter(|it| it.0.starts_with("node"));
-        Vec::from_iter(nodes.map(|it| it.1.escape_debug().to_string())).join(", ")
+        let distinct = BTreeSet::from_iter(nodes.map(|it| it.1.escape_debug().to_string()));
+        Vec::from_iter(distinct).join(", ")
     };
     Err(BackupError::Refused {
         path: store.location().to_path_buf(),
