@@ -56,15 +56,6 @@ enum PurgeError {
     SetAside(PathBuf),
 }
 
-/// What a failed attempt leaves to the next one, with the time of its purge.
-#[derive(Default)]
-struct Progress {
-    /// A new scrub would cost another segment.
-    scrub: Option<(i64, Scrub)>,
-    /// Only files that were set aside are left.
-    erased_ms: Option<i64>,
-}
-
 /// Starts the history's thread once the data has loaded, and a purge if one is due. Called by the cron task.
 pub(crate) fn plan(core: &Core) {
     let group = &core.group;
@@ -85,7 +76,7 @@ pub(crate) fn plan(core: &Core) {
 /// Carries out each purge until the process exits.
 pub(crate) async fn run_purges(shared: Shared) {
     let due = Rc::clone(&shared.borrow().group.purges().due);
-    let mut progress = Progress::default();
+    let mut unfinished = None;
     loop {
         due.notified().await;
         if !purges::is_due(&shared.borrow().group) {
@@ -96,10 +87,8 @@ pub(crate) async fn run_purges(shared: Shared) {
             core.group.purges_mut().is_running = true;
             std::mem::take(&mut core.group.purges_mut().waiting)
         };
-        let result = purge(&shared, &clients, &mut progress).await;
-        if !purges::is_pending(&shared.borrow().group) {
-            progress = Progress::default();
-        }
+        let result = purge(&shared, &clients, &mut unfinished).await;
+        unfinished.take_if(|_| !purges::is_pending(&shared.borrow().group));
         finish(&mut shared.borrow_mut(), clients, &result);
         if result.is_err() {
             tokio::time::sleep(RETRY_INTERVAL).await;
@@ -110,7 +99,7 @@ pub(crate) async fn run_purges(shared: Shared) {
 async fn purge(
     shared: &Shared,
     clients: &[(SessionId, Record)],
-    progress: &mut Progress,
+    unfinished: &mut Option<(i64, Scrub)>,
 ) -> Result<(), PurgeError> {
     if shared.borrow().group.replication().is_log_full() {
         return Err(PurgeError::LogFull);
@@ -124,21 +113,22 @@ async fn purge(
         .await?;
     }
     let time_ms = shared.borrow().group.keyspace().last_purge_ms;
-    if progress.erased_ms != Some(time_ms) {
-        erase(shared, time_ms, &mut progress.scrub).await?;
-        *progress = Progress {
-            scrub: None,
-            erased_ms: Some(time_ms),
-        };
-    }
     let config = shared.borrow().config.clone();
+    let dir = config.dir.clone();
+    // Erasing again would take the history that was written after the purge.
+    let erased_ms = thread::run("purge", move || records::last_erased_ms(&dir)).await?;
+    if erased_ms < time_ms || !clients.is_empty() {
+        erase(shared, time_ms, unfinished).await?;
+        *unfinished = None;
+    }
     let completing = move || complete(&config.dir, &config.dump_file, time_ms);
     thread::run("purge", completing).await??;
     shared.borrow_mut().group.purges_mut().completed_ms = time_ms;
     Ok(())
 }
 
-/// Steps 1 to 4.
+/// Steps 1 to 4. `unfinished` keeps the scrub of a failed attempt, with the time of its purge. A new one would cost
+/// another segment.
 async fn erase(
     shared: &Shared,
     time_ms: i64,
@@ -170,7 +160,12 @@ fn complete(dir: &Path, dump_file: &str, time_ms: i64) -> Result<(), PurgeError>
         .chain(dump::damaged(dir, dump_file)?)
         .next()
     {
-        Some(path) => Err(PurgeError::SetAside(path)),
+        Some(path) => {
+            if records::last_erased_ms(dir) < time_ms {
+                records::note_erasure(dir, time_ms)?;
+            }
+            Err(PurgeError::SetAside(path))
+        }
         None if time_ms == 0 => Ok(()),
         None => Ok(records::note_purge(dir, time_ms)?),
     }

@@ -1,8 +1,8 @@
 //! The file that `dbfilename` names: a copy of the newest snapshot, for backup tools.
 //!
 //! As with Redis, operators copy it from a stopped node, and put one back to restore it. So an orderly stop removes it
-//! unless it is current, and a start refuses a file that the node did not leave there. One that no server could load stops
-//! no start, and is set aside.
+//! unless it is current, and a start refuses a file that the node did not leave there. A damaged one may be its own,
+//! and is set aside instead.
 //!
 //! An old dump of this node looks like one that the node has not renewed. So the identity file has a note of the last
 //! dump, in an extended attribute. Copies and some file systems lack it.
@@ -22,6 +22,7 @@ use tracing::{debug, error, info, warn};
 
 use super::files::{self, read_position, remove_if_exists};
 use super::position::LogPosition;
+use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::{self, Identity};
 use crate::storage::marker::Marker;
 
@@ -45,7 +46,18 @@ enum Author {
 
 /// Whether an operator has put the file `name` there, and may expect the node to load it. Changes nothing.
 pub(crate) fn is_foreign(dir: &Path, name: &str) -> bool {
-    author(dir, name) == Some(Author::Operator) && !predates_import(dir, name)
+    let is_foreign = match author(dir, name) {
+        Some(Author::Operator) => true,
+        Some(Author::Illegible) => !has_had_log(dir),
+        Some(Author::Node | Author::Unknown) | None => false,
+    };
+    is_foreign && !predates_import(dir, name)
+}
+
+/// Only such a directory can have a dump of its own. One that was set aside leaves a damaged dump behind.
+fn has_had_log(dir: &Path) -> bool {
+    let markers = [Marker::LOG_BEGUN, Marker::REJOINED];
+    dir.join(LOG_DIRECTORY).exists() || markers.iter().any(|it| it.is_set(dir))
 }
 
 /// A node may be created in the directory of the Redis whose file it imports.

@@ -135,6 +135,24 @@ fn a_damaged_dump_is_set_aside_and_holds_up_a_purge() {
 }
 
 #[test]
+fn a_purge_that_waits_for_a_damaged_dump_erases_nothing_more_after_a_restart() {
+    let mut host = Host::new("true");
+    expect(&mut host.start(&LOGGED), &[("SET balance 0", "OK")]);
+    host.put("data/dump.rdb.damaged-1", "");
+    let reply = host.client().ask("HOLDFAST HISTORY PURGE");
+    assert!(reply.contains("was set aside"), "{reply}");
+    host.await_log("purging the history");
+    host.kill();
+    let mut client = host.start(&LOGGED);
+    fs::remove_file(host.path("data/dump.rdb.damaged-1")).expect("removed");
+    eventually("the purge ends", || {
+        let info = client.ask("INFO persistence");
+        !info.contains("history_last_purge_time_ms:-1")
+    });
+    assert_eq!(host.log().matches("purging the history").count(), 1);
+}
+
+#[test]
 fn the_file_that_a_node_has_imported_from_its_directory_stops_no_start() {
     let mut host = Host::new("true");
     host.put(DUMP, "");
