@@ -161,6 +161,7 @@ pub(crate) fn note_saved(core: &mut Core, saved: &holdfast_config::options::Sett
     core.settings.layers.note_saved(saved);
     refresh(core, core.config.maxmemory);
     edits::note_rewrite(core, saved);
+    edits::submit_between_commands(core);
 }
 
 /// On the leader, logs a change and applies it.

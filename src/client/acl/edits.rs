@@ -63,7 +63,7 @@ pub(crate) struct Log<'a> {
     pub(crate) registry: &'a Registry,
     /// Whether its format level has histories.
     pub(crate) keeps_histories: bool,
-    /// Whether the edits of `maxmemory` and its policy would evict keys.
+    /// Whether this node's `maxmemory` and its policy would evict keys.
     pub(crate) evicts: bool,
 }
 
@@ -184,6 +184,9 @@ impl Edits {
             let subject = step.subject.to_string();
             match self.verdicts.get(&step.subject) {
                 Some(Verdict::Run) => info!(subject, "applied this node's configuration"),
+                Some(Verdict::Skip(reason)) if step.applies_when_leading(log) => error!(
+                    "ALARM: this node's configuration of {subject} applies only while it leads, because {reason}; correct it, or use CONFIG SET"
+                ),
                 Some(Verdict::Skip(reason)) if !step.is_in_force => alarm(&step.subject, *reason),
                 _ => {}
             }

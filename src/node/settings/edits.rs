@@ -16,11 +16,11 @@ use holdfast_engine::users::{UserStore, log_history};
 use tracing::error;
 
 use super::{announce, are_replicated, change, undo};
-use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::acl::edits::{Changes, Edits, Log, Member, Reading};
 use crate::client::acl::rule::{PasswordHash, digest_of};
 use crate::client::acl::shared_password::{self, Group, SharedPassword, option_of, rules_for};
+use crate::client::acl::{DEFAULT_USER, notes};
 use crate::client::forwarding::trunk::Message;
 use crate::node::access::users::{self, loan};
 use crate::node::cluster::questions;
@@ -147,16 +147,26 @@ fn complete(core: &mut Core) {
 /// ACL LOAD: replaces all users with those of a file. One without the default user never opens the node.
 ///
 /// # Errors
-/// The engine rejects a change.
+/// The default user would return to a revoked `requirepass`, or the engine rejects a change.
 pub(crate) fn load(core: &mut Core, file: ConfiguredUsers) -> Result<(), CommandError> {
-    let stored = core.group.keyspace().users.iter().map(|(name, _)| name);
+    let store = &core.group.keyspace().users;
+    let has_lost_line = core.clients.users().shared_password.has_line && !file.defines_default();
+    let default = option_of(&core.config)
+        .filter(|_| has_lost_line)
+        .map(rules_for);
+    let in_force = store.rules(DEFAULT_USER).map(AsRef::as_ref);
+    let added = notes::revocations(DEFAULT_USER, default.as_deref(), in_force);
+    if added.iter().any(|it| notes::has(store, it)) {
+        let reason = "without its line, the default user would return to this node's `requirepass`, which was revoked; use CONFIG SET requirepass first";
+        return Err(CommandError::AclFile(reason.into()));
+    }
+    let stored = store.iter().map(|(name, _)| name);
     let removed = stored.filter(|name| *name != DEFAULT_USER && !file.defines(name));
     for name in Vec::from_iter(removed.map(Vec::from)) {
         users::change(core, &name, None)?;
     }
-    let has_lost_line = core.clients.users().shared_password.has_line && !file.defines_default();
-    if let Some(password) = option_of(&core.config).filter(|_| has_lost_line) {
-        users::change(core, DEFAULT_USER, Some(&rules_for(password)))?;
+    if let Some(rules) = &default {
+        users::change(core, DEFAULT_USER, Some(rules.as_slice()))?;
     }
     for user in file.definitions() {
         users::change(core, &user.name, Some(&user.rules))?;
@@ -171,10 +181,11 @@ pub(crate) fn note_acl_file(core: &mut Core, file: ConfiguredUsers) {
     let table = core.clients.users_mut();
     table.shared_password.has_line = file.defines_default();
     table.edits.reading.users = file;
-    reopen(core);
+    core.settings.edits.complete_at = None;
+    submit_between_commands(core);
 }
 
-/// The same for the values that CONFIG REWRITE has `saved`, as far as a command has put them into the log.
+/// The same for the values that CONFIG REWRITE has `saved`. A password counts only if the log has it.
 pub(super) fn note_rewrite(core: &mut Core, saved: &Settings) {
     let (keyspace, reading) = (
         core.group.keyspace(),
@@ -182,10 +193,8 @@ pub(super) fn note_rewrite(core: &mut Core, saved: &Settings) {
     );
     let written = |name: &str| saved.text(name).filter(|_| saved.is_read_from_file(name));
     for (_, option) in options::of_scope(Scope::Replicated).filter(|(_, it)| !it.is_secret()) {
-        let logged = keyspace.settings.get(option.name.as_bytes());
-        let logged = logged.and_then(|it| it.value.as_deref());
-        if let Some(value) = written(option.name).filter(|it| Some(*it) == logged) {
-            reading.set_option(option.name, value);
+        if let Some(value) = written(option.name) {
+            reading.set_option(option, value);
         }
     }
     let password = written(users::NAME).map(PasswordHash::of);
@@ -194,12 +203,11 @@ pub(super) fn note_rewrite(core: &mut Core, saved: &Settings) {
         reading.set_password(password);
     }
     drop(logged);
-    reopen(core);
+    core.settings.edits.complete_at = None;
 }
 
 /// Has the changed configuration recorded, if possible before the command's reply.
-fn reopen(core: &mut Core) {
-    core.settings.edits.complete_at = None;
+pub(super) fn submit_between_commands(core: &mut Core) {
     if !core.execution.is_inside_command() {
         submit(core);
     }
@@ -254,22 +262,21 @@ fn with_log<T>(core: &mut Core, evicts: bool, run: fn(&mut Edits, &Log<'_>) -> T
     run(&mut core.clients.users_mut().edits, &log)
 }
 
-/// Whether these changes make a leader evict some of the present keys.
+/// Whether this node would evict some of the present keys after these changes, or they would make the last leader do so.
 fn evicts(core: &Core, changes: &Changes) -> bool {
-    if layers::EVICTION
+    let would_evict = |others: &dyn Fn(&str) -> Option<Vec<u8>>| {
+        let values = layers::EVICTION
+            .map(|it| (it, changes.options.get(it).cloned().or_else(|| others(it))));
+        let values = values
+            .iter()
+            .filter_map(|(name, it)| Some((*name, it.as_deref()?)));
+        eviction::would_evict(core, &undo::with_values(core.config.clone(), values))
+    };
+    let is_edited = layers::EVICTION
         .iter()
-        .all(|it| !changes.options.contains_key(*it))
-    {
-        return false;
-    }
-    let values = layers::EVICTION.map(|name| {
-        let in_force = || layers::in_force(&core.group.keyspace().settings, name);
-        (name, changes.options.get(name).cloned().or_else(in_force))
-    });
-    let values = values
-        .iter()
-        .filter_map(|(name, it)| Some((*name, it.as_deref()?)));
-    eviction::would_evict(core, &undo::with_values(core.config.clone(), values))
+        .any(|it| changes.options.contains_key(*it));
+    let settings = &core.group.keyspace().settings;
+    would_evict(&|_| None) || is_edited && would_evict(&|name| layers::in_force(settings, name))
 }
 
 /// Without histories, it is the digest that release 0.8.0 computes.

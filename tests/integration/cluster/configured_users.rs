@@ -134,6 +134,7 @@ fn a_rewritten_file_is_no_edit() {
     hand_over(&hosts[0]);
     let lines = [
         "CONFIG SET lfu-log-factor 2",
+        "CONFIG SET-LOCAL lfu-decay-time 7",
         "CONFIG REWRITE",
         "CONFIG SET lfu-log-factor 3",
     ];
@@ -143,6 +144,8 @@ fn a_rewritten_file_is_no_edit() {
     restart(&mut hosts[0], &rewritten);
     let value = hosts[0].client().ask("CONFIG GET lfu-log-factor");
     assert_eq!(value, "[lfu-log-factor 3]");
+    let value = hosts[1].client().ask("CONFIG GET lfu-decay-time");
+    assert_eq!(value, "[lfu-decay-time 1]");
 }
 
 #[test]

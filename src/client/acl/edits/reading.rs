@@ -1,12 +1,12 @@
 //! What a node's configuration says about users and replicated options, wherever it comes from: a file,
 //! the environment, a secret's file or the command line.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
 use holdfast_config::Config;
-use holdfast_config::options::{self, Scope};
+use holdfast_config::options::{self, Definition, Scope};
 
 use super::history::Origin;
 use crate::client::acl::DEFAULT_USER;
@@ -29,6 +29,8 @@ pub(crate) struct Reading {
     pub(crate) users: ConfiguredUsers,
     password: Option<PasswordHash>,
     options: BTreeMap<&'static str, Value>,
+    /// The options that CONFIG REWRITE has changed, which are no edits.
+    pub(super) rewritten: BTreeSet<&'static str>,
 }
 
 /// What a configuration says about one subject.
@@ -87,6 +89,7 @@ impl Reading {
             users,
             password,
             options: given.collect(),
+            rewritten: BTreeSet::new(),
         }
     }
 
@@ -95,10 +98,18 @@ impl Reading {
         self.password = Some(password);
     }
 
-    /// CONFIG REWRITE has saved an option.
-    pub(crate) fn set_option(&mut self, name: &'static str, text: &[u8]) {
-        let (origin, text) = (Origin::Option, Some(text.into()));
-        self.options.insert(name, Value { origin, text });
+    /// CONFIG REWRITE has saved an option. It adds no line for a default.
+    pub(crate) fn set_option(&mut self, option: &'static Definition, text: &[u8]) {
+        let default = option.default_value().text;
+        let before = self
+            .options
+            .get(option.name)
+            .and_then(|it| it.text.as_deref());
+        if *before.unwrap_or(&default) != *text {
+            let (origin, text) = (Origin::Option, Some(text.into()));
+            self.options.insert(option.name, Value { origin, text });
+            self.rewritten.insert(option.name);
+        }
     }
 
     pub(super) fn has_acl_file(&self) -> bool {

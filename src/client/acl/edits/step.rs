@@ -74,7 +74,7 @@ impl Edits {
         let text = value.text.as_deref();
         let had_line = history
             .statement(self.member.id)
-            .is_some_and(|it| it.origin != Origin::Option);
+            .is_some_and(|it| it.origin != Origin::Option && self.can_compare(it.origin));
         let (outcome, logged) = match &subject {
             Subject::Option(name) => (text.map(Vec::from), layers::in_force(log.settings, name)),
             Subject::User(name) => {
@@ -151,6 +151,7 @@ impl Edits {
                 let key = name.as_bytes();
                 facts.is_overtaken =
                     earlier.is_some_and(|it| it.1.get(key) != log.settings.get(key));
+                facts.is_running |= self.reading.rewritten.contains(name);
                 facts.follows_file = self.member.is_single;
                 facts.evicts = log.evicts && layers::EVICTION.contains(name);
             }
@@ -211,6 +212,15 @@ impl Step {
         self.is_in_force || matches!(self.verdict, Run | Follow | Skip(Reason::Overtaken))
     }
 
+    /// Whether it is an option without a replicated value, in which this node differs from the last leader.
+    pub(super) fn applies_when_leading(&self, log: &Log<'_>) -> bool {
+        let Subject::Option(name) = self.subject else {
+            return false;
+        };
+        let setting = log.settings.get(name.as_bytes());
+        !self.is_in_force && setting.is_none_or(|it| it.value.is_none())
+    }
+
     pub(super) fn add_command(&self, log: &Log<'_>, changes: &mut Changes) {
         let (name, value) = match (&self.subject, self.verdict) {
             (Subject::User(name), Verdict::Run) if !self.is_in_force => {
@@ -218,11 +228,10 @@ impl Step {
             }
             (Subject::Option(name), Verdict::Run) => (name, &self.outcome),
             // Without a replicated value, this node would go by its file as soon as it leads.
-            (Subject::Option(name), Verdict::Skip(Reason::Evicts))
-                if log
-                    .settings
-                    .get(name.as_bytes())
-                    .is_none_or(|it| it.value.is_none()) =>
+            (Subject::Option(name), Verdict::Skip(_))
+                if log.evicts
+                    && layers::EVICTION.contains(name)
+                    && self.applies_when_leading(log) =>
             {
                 (name, &self.logged)
             }

@@ -16,7 +16,7 @@ use tracing::error;
 use super::{Change, own};
 use crate::node::core::Core;
 use crate::node::files;
-use crate::node::settings::undo;
+use crate::node::settings::{edits, undo};
 
 const SUFFIX: &str = ".provisional";
 
@@ -74,12 +74,13 @@ pub(super) fn correct(core: &mut Core, values: Option<&BTreeMap<String, Vec<u8>>
     };
     let corrected = values.map(|values| {
         let mut config = core.config.clone();
-        config.settings = in_file;
+        config.settings = in_file.clone();
         let values = values
             .iter()
             .map(|(name, it)| (name.as_str(), it.as_slice()));
         undo::with_values(config, values).settings
     });
+    edits::note_rewrite(core, corrected.as_ref().unwrap_or(&in_file));
     if let Some(corrected) = &corrected {
         core.settings.layers.note_saved(corrected);
         own(core).in_file = Some(corrected.clone());

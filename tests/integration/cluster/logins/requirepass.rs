@@ -90,11 +90,17 @@ fn an_acl_file_without_the_default_user_leaves_it_to_requirepass() {
     restart(&mut host, options, "two");
     host.put("users.acl", "user worker on >word\n");
     let mut client = restart(&mut host, options, "one");
-    for (users, word) in [(app, "one"), (default, "two"), (app, "one")] {
+    for (users, word) in [(app, "one"), (default, "two")] {
         host.put("users.acl", users);
         expect(&mut client, &[("ACL LOAD", "OK")]);
         expect_only(std::slice::from_ref(&host), word);
     }
+    host.put("users.acl", app);
+    let refusal = client.ask("ACL LOAD");
+    assert!(refusal.contains("which was revoked"), "{refusal}");
+    let lines = ["CONFIG SET requirepass three", "ACL LOAD"];
+    expect(&mut client, &lines.map(|line| (line, "OK")));
+    expect_only(std::slice::from_ref(&host), "three");
 }
 
 /// A stopped node whose default user has got these rules, under a release that ignored `requirepass` beside them.
