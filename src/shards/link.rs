@@ -139,6 +139,20 @@ pub(crate) async fn call_group(
     request(shared, None, &addresses, &peer_command(arguments)).await
 }
 
+/// Like [`call`], for a group that is no shard yet, and knows the shard's peer addresses from a file.
+pub(crate) async fn call_from_outside(
+    shared: &Shared,
+    to: Destination,
+    addresses: &[String],
+    arguments: &[&[u8]],
+) -> Result<Answer, LinkError> {
+    let addresses = |_: &Core| addresses.to_vec();
+    let answer = request(shared, Some(to), &addresses, &peer_command(arguments)).await;
+    // The other side has not admitted this connection as one of a shard.
+    shared.borrow_mut().features.shards.links.close(to);
+    answer
+}
+
 /// Checks that a node with the same `cluster-secret` listens for peers at `address`.
 /// Returns its presence.
 pub(crate) async fn knock(shared: &Shared, address: &str) -> io::Result<Presence> {

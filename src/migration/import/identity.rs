@@ -21,6 +21,7 @@ use crate::shards as sharding;
 use crate::shards::link::wire::Destination;
 use crate::shards::peers::maps;
 use crate::shards::plans::import::is_for_all_shards;
+use crate::shards::plans::report;
 use crate::shards::{claims, link, strangers};
 
 /// The map of the shard that this group becomes by importing `path`, if any, and what it then lacks of the other shards.
@@ -67,31 +68,36 @@ fn lacks_others(core: &Core, found: Option<&SlotMap>) -> Losses {
 }
 
 /// Shards that are lost together must come back at one moment, or a transfer between them may be there
-/// in part. So the data must be of a cut through all shards, unless the others still run.
+/// in part. So a shard that runs must not have gone back to another moment, and if one does not run, the
+/// data must be of a cut through all shards.
 async fn lacks_common_moment(shared: &Shared, map: &SlotMap) -> Losses {
-    let mut losses = Losses::default();
-    if map.recovery().is_some_and(|it| it.cut != 0) {
-        return losses;
-    }
-    'shards: for (shard, record) in map.shards.live().filter(|(id, _)| *id != map.shard) {
-        let deployment = map.deployment;
+    let (mut losses, own, deployment) = (Losses::default(), map.recovery(), map.deployment);
+    for (shard, record) in map.shards.live().filter(|(id, _)| *id != map.shard) {
+        let (to, mut answering) = (Destination { deployment, shard }, Vec::new());
         for node in &record.nodes {
-            if link::belongs_to(
-                shared,
-                &node.peer_address,
-                Destination { deployment, shard },
-            )
-            .await
-            {
-                continue 'shards;
+            if link::belongs_to(shared, &node.peer_address, to).await {
+                answering.push(node.peer_address.clone());
+                break;
             }
         }
-        losses.add(format!(
-            "shard {shard} does not answer, and if it is lost too, it would come back at another moment than shard {}; \
-             start it, or import the files that `holdfast-doctor recover` makes of all backups, as in {}",
-            map.shard,
-            strangers::RUNBOOK
-        ));
+        let fault = if answering.is_empty() {
+            let is_of_cut = own.is_some_and(|it| it.cut != 0);
+            (!is_of_cut).then_some("does not answer, and may come back at")
+        } else {
+            let other = report::recovery_of(shared, to, &answering).await;
+            let conflicts = own
+                .zip(other)
+                .is_some_and(|(own, other)| own.conflicts_with(other));
+            conflicts.then_some("was recovered to")
+        };
+        losses.extend(fault.map(|fault| {
+            format!(
+                "shard {shard} {fault} another moment than this data of shard {}; if both were lost, stop all shards, \
+                 and import the files of one run of `holdfast-doctor recover`, as in {}",
+                map.shard,
+                strangers::RUNBOOK
+            )
+        }));
     }
     losses
 }

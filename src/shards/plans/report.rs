@@ -16,7 +16,8 @@ use crate::node::cluster::description::Description;
 use crate::node::core::{Core, Shared};
 use crate::platform::{clock, digest};
 use crate::shards;
-use crate::shards::link::Answer;
+use crate::shards::link::wire::Destination;
+use crate::shards::link::{self, Answer};
 use crate::shards::{moves, ownerless, peers, strangers};
 
 /// A shard that the polls have found to be down gets only this fraction of the link timeout.
@@ -214,6 +215,19 @@ async fn fetch(shared: Shared, shard: u32, scope: Scope) -> Result<Report, Strin
     let answer = answer.map_err(|error| super::describe(shard, &error))?;
     serde_json::from_slice(answer.bytes().unwrap_or_default())
         .map_err(|error| format!("shard {shard} sent a malformed report: {error}"))
+}
+
+/// Asks a shard for its recent recovery, on behalf of a group that is about to become another.
+pub(crate) async fn recovery_of(
+    shared: &Shared,
+    to: Destination,
+    addresses: &[String],
+) -> Option<Recovery> {
+    let request: [&[u8]; 3] = [b"PLAN", b"REPORT", Scope::Brief.word()];
+    let answer = link::call_from_outside(shared, to, addresses, &request).await;
+    let answer = answer.ok()?;
+    let report: Report = serde_json::from_slice(answer.bytes()?).ok()?;
+    report.recovery()
 }
 
 /// This shard's slots, for [`check_coverage`].

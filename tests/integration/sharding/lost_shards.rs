@@ -430,9 +430,12 @@ fn shards_come_back_at_different_moments_only_on_request_and_say_so_even_after_a
     wipe(&mut shards[0].hosts[0]);
     let refusal = shards[0].hosts[0].refusal(&IMPORT);
     assert!(refusal.contains("shard 2 does not answer"), "{refusal}");
-    for shard in &mut shards {
-        start_anew(shard, &LOSSY_IMPORT);
-    }
+    start_anew(&mut shards[0], &LOSSY_IMPORT);
+    shards[0].await_reply("INFO cluster", "shard_fenced:1");
+    wipe(&mut shards[1].hosts[0]);
+    let refusal = shards[1].hosts[0].refusal(&IMPORT);
+    assert!(refusal.contains("shard 1 was recovered to"), "{refusal}");
+    start_anew(&mut shards[1], &LOSSY_IMPORT);
     await_value(&shards[0], "b", "100");
     shards[0].hosts[0].kill();
     shards[0].hosts[0].start(&[]);
