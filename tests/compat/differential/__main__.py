@@ -137,11 +137,12 @@ def work(options, worker):
         Server(flavour_of(options.peer), mode="volatile", port=free_port(first_port, _PORTS_PER_WORKER)) as peer,
         Server(our_flavour, mode="volatile", extra=our_options, port=free_port(first_port, _PORTS_PER_WORKER)) as ours,
     ):
+        peer_options = cluster_mode.options_of_peer(peer.port)
         compared, rounds = play(options, worker, (peer.port, ours.port), differences, coverage)
         death = None if ours.alive() else ours.log_tail()
     if worker == 0 and peers.current.reference:
         flavours, ports = [flavour_of(options.peer), our_flavour], range(first_port, first_port + _PORTS_PER_WORKER)
-        for words, one, two in cluster_mode.differences(flavours, ports, random.Random(options.seed)):
+        for words, one, two in cluster_mode.differences(flavours, peer_options, ports, random.Random(options.seed)):
             differences.add(words, one, two, [])
     return differences, coverage, compared, rounds, death
 

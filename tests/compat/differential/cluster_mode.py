@@ -1,5 +1,6 @@
 """The newer commands that exist only in cluster mode, on one shard that has all slots. Caller: `__main__.py`."""
 
+import contextlib
 from collections.abc import Iterator
 from contextlib import closing
 from random import Random
@@ -32,14 +33,23 @@ class _Shard(Server):
         return super().serves()
 
 
-def differences(flavours: list[Flavour], ports: range, random: Random) -> Iterator[tuple[list[str], Reply, Reply]]:
+def options_of_peer(port: int) -> tuple[str, ...]:
+    """What the peer at `port` needs for a cluster bus on loopback. Redis 8.12 would ask for TLS."""
+    name = "cluster-bus-port-protected-mode"
+    with contextlib.closing(Link(port)) as link:
+        return (f"--{name}", "no") if link.ask(["CONFIG", "GET", name])[1] else ()
+
+
+def differences(
+    flavours: list[Flavour], peer_options: tuple[str, ...], ports: range, random: Random
+) -> Iterator[tuple[list[str], Reply, Reply]]:
     """Each command whose replies differ. `flavours` are the peer's and Holdfast's."""
     servers: list[Server] = []
     try:
         for flavour in flavours:
             port = free_port(ports.start, len(ports) - 1)
             # The peer's cluster bus would otherwise listen 10,000 ports higher.
-            bus = ("--cluster-port", str(port + 1))
+            bus = ("--cluster-port", str(port + 1), *peer_options)
             own = peers.current.holdfast_options() if flavour.name == "holdfast" else bus
             servers.append(_Shard(flavour, "volatile", ("--cluster-enabled", "yes", *own), port=port))
             servers[-1].start()
