@@ -25,6 +25,11 @@ pub(crate) fn revocations(name: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) -
     logins(old).difference(&logins(new)).map(note).collect()
 }
 
+/// The same for an edit, which the member that has it may take back.
+pub(super) fn by_edit(revocation: &str) -> String {
+    digest_of(format!("edit\n{revocation}").as_bytes())
+}
+
 /// The passwords of normalized rules, or `nopass`. A user with neither logs in by certificate.
 fn logins(rules: Option<&[u8]>) -> BTreeSet<&[u8]> {
     let Some(rules) = rules.filter(|it| it.starts_with(b"on")) else {

@@ -16,7 +16,7 @@ pub(super) struct Facts {
     pub(super) has_run: bool,
     /// Whether the log has changed the subject since this node caught up.
     pub(super) is_overtaken: bool,
-    /// Whether it has a login that a command has revoked.
+    /// Whether it has a login that a command has revoked, or an edit that this configuration has missed.
     pub(super) is_revoked: bool,
     pub(super) past: Past,
     /// Whether the member's record was made from another data directory.
@@ -35,7 +35,7 @@ pub(super) enum Previous {
     Different,
 }
 
-/// Whether a user or password was in force before, and no longer is.
+/// Whether a value was in force before, and no longer is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Past {
     Never,
@@ -67,7 +67,7 @@ pub(crate) enum Reason {
     Repeated,
     #[error("it was changed after this node's start")]
     Overtaken,
-    #[error("it would bring back a login that was revoked or replaced")]
+    #[error("it would bring back what a command or an edit has replaced")]
     Outdated,
     #[error("a node on an empty disk may not leave the default user without a password")]
     Opens,

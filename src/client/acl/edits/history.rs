@@ -74,8 +74,17 @@ impl History {
 
     /// Makes a value the latest edit.
     pub(super) fn add(&mut self, digest: &str) {
-        let last = self.edits.values().max().copied().unwrap_or(0);
-        self.edits.insert(digest.to_owned(), last.saturating_add(1));
+        let number = self.last().saturating_add(1);
+        self.edits.insert(digest.to_owned(), number);
+    }
+
+    /// Whether a member's configuration has missed the latest edit.
+    pub(super) fn has_passed(&self, member: u64) -> bool {
+        self.reached(member) < self.last()
+    }
+
+    fn last(&self) -> u64 {
+        self.edits.values().max().copied().unwrap_or(0)
     }
 
     pub(super) fn record(&mut self, member: u64, digest: String, origin: Origin) {

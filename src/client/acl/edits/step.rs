@@ -121,6 +121,10 @@ impl Edits {
         // A search of the notes takes time, and matters only for an edit.
         let is_edit = previous == Some(Previous::Different) && !step.is_in_force;
         let (is_password, store) = (step.is_password(), log.users);
+        let is_stale = is_replaced || step.history.has_passed(self.member.id);
+        let is_revoked = |it: &String| {
+            notes::has(store, it) || is_stale && notes::has(store, &notes::by_edit(it))
+        };
         let mut facts = Facts {
             is_running: self.is_running,
             follows_file: self.member.is_single
@@ -130,7 +134,7 @@ impl Edits {
             previous: previous.unwrap_or(Previous::Unrecorded),
             has_run: step.history.is_ahead_of(self.member.id, &step.digest),
             is_overtaken: false,
-            is_revoked: is_edit && step.revocations().iter().any(|it| notes::has(store, it)),
+            is_revoked: is_edit && step.revocations().iter().any(is_revoked),
             past: if is_edit {
                 step.past(store)
             } else {
@@ -199,7 +203,11 @@ impl Step {
     fn past(&self, store: &UserStore) -> Past {
         // A password that works beside others only ends those.
         let still_works = self.is_password() && self.revocations().is_empty();
-        match !still_works && self.note().is_some_and(|it| notes::has(store, &it)) {
+        let is_known = match self.subject {
+            Subject::User(_) => self.note().is_some_and(|it| notes::has(store, &it)),
+            Subject::Option(_) => self.history.has(&self.digest),
+        };
+        match is_known && !still_works {
             false => Past::Never,
             true if self.history.has(&self.digest) => Past::Configured,
             true => Past::Elsewhere,
@@ -253,6 +261,10 @@ impl Step {
             }
             _ => Vec::new(),
         };
+        if let (Subject::User(name), Verdict::Run) = (&self.subject, self.verdict) {
+            let ended = notes::revocations(name, self.logged.as_deref(), self.outcome.as_deref());
+            due.extend(ended.iter().map(|it| notes::by_edit(it)));
+        }
         due.retain(|it| !notes::has(log.users, it));
         due
     }

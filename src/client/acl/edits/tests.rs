@@ -236,6 +236,24 @@ fn an_edit_can_be_taken_back_and_a_late_node_repeats_neither() {
 }
 
 #[test]
+fn an_empty_disk_takes_no_edit_back() {
+    play_for_each_subject(
+        "n1 X:2 => X:2
+         r1 X:1 => X:2",
+    );
+}
+
+#[test]
+fn an_edit_of_a_stale_line_brings_back_no_login() {
+    play(
+        "app:1 gone:1",
+        "n1 app:2 => app:2
+         n3 app:1+get gone:1+get => app:2
+         n3 app:3+get gone:2 => app:3 gone:2",
+    );
+}
+
+#[test]
 fn what_is_absent_changes_nothing() {
     play(
         "aclfile app:1 requirepass:1 maxmemory:1",
