@@ -75,6 +75,8 @@ fn a_plan_that_should_fail_and_passes_is_reported() {
 #[test]
 fn a_node_that_is_told_to_be_late_misses_its_deadline() {
     let debug = "option all enable-debug-command yes\n+0 lead n1\n+0 tell n1 DEBUG";
+    // It refuses ONCE, whose records would be overdue before a hold is.
+    let evicts = "option all maxmemory 1gb\noption all maxmemory-policy volatile-lru";
     let patient = "+0 lead n1\n+0 tell group CONFIG SET holdfast-leader-wait-ms 60000\n+100";
     for (name, plan) in [
         (
@@ -83,7 +85,7 @@ fn a_node_that_is_told_to_be_late_misses_its_deadline() {
         ),
         (
             "hold-expiry",
-            format!("workload ledger 20\n{debug} PAUSE-CRON 1\n+1500 quiet\n+5000 heal"),
+            format!("workload ledger 20\n{evicts}\n{debug} PAUSE-CRON 1\n+1500 quiet\n+5000 heal"),
         ),
         (
             "cut-off-reply",
