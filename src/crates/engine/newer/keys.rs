@@ -169,7 +169,7 @@ pub(super) fn hpexpireat(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     let (fields, []) = counted(list, 1).filter(|_| has_both && is(keyword, "FIELDS"))? else {
         return None;
     };
-    let Some(ValueRef::Hash(hash)) = out.value(key) else {
+    let Some(crate::value::ValueRef::Hash(hash)) = out.value(key) else {
         return None;
     };
     for field in fields.iter().filter(|it| hash.deadline(it).is_some()) {
