@@ -197,7 +197,7 @@ fn every_kind_of_value_moves_with_its_ttls_and_survives_a_restart() {
         "SET {a}string text PXAT 4000000000000",
         "RPUSH {a}list x y",
         "SADD {a}set 1 2",
-        "SPEXPIREAT {a}set 4000000000000 MEMBERS 1 2",
+        "SADDEX {a}brief PXAT 4000000000000 MEMBERS 1 2",
         "BLESS SET {a}set NO-EVICT",
         r#"EVAL "for i = 1, 200 do redis.call('SADDEX', KEYS[1], 'EX', 9999, 'MEMBERS', 1, i) end" 1 {a}timed"#,
         "ZADD {a}sorted 1 x 2 y",
@@ -219,7 +219,7 @@ fn every_kind_of_value_moves_with_its_ttls_and_survives_a_restart() {
         "PEXPIRETIME {a}string",
         "LRANGE {a}list 0 -1",
         "SMEMBERS {a}set",
-        "SPEXPIRETIME {a}set MEMBERS 2 1 2",
+        "SPEXPIRETIME {a}brief MEMBERS 2 1 2",
         "BLESS GET {a}set",
         "SPEXPIRETIME {a}timed MEMBERS 1 7",
         "ZRANGE {a}sorted 0 -1 WITHSCORES",
@@ -243,7 +243,7 @@ fn every_kind_of_value_moves_with_its_ttls_and_survives_a_restart() {
         &[("KEYS *", "[b]"), ("TS.QUERYINDEX kind=raw", "[]")],
     );
     assert_eq!(source.info("shard_moves_done"), 1);
-    assert_eq!(source.info("shard_moved_keys"), 12);
+    assert_eq!(source.info("shard_moved_keys"), 14);
     let sent_bytes = source.info("total_net_cluster_slot_export_bytes");
     let received = "total_net_cluster_slot_import_bytes";
     assert!((1..=hosts[1].client().info(received)).contains(&sent_bytes));
@@ -253,7 +253,7 @@ fn every_kind_of_value_moves_with_its_ttls_and_survives_a_restart() {
         assert!(
             target
                 .ask("INFO keyspace")
-                .contains("db0:keys=12,expires=2")
+                .contains("db0:keys=14,expires=2")
         );
         start(&mut hosts[1]);
     }
