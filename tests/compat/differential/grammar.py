@@ -106,7 +106,7 @@ XINFO (HELP|NOSUCH <x>)|XGROUP CREATE <x> <g> 0 MKSTREAM|XADD <x> <xid> a 1 b 2|
 
 _SERVER = """
 COMMAND COUNT_|COMMAND GETKEYS (SET a b|MSET a b c d|ZUNIONSTORE d 2 a b|GET|SORT a STORE b)|COMMAND NOSUCH
-CONFIG GET (maxmemory|maxmemory-policy|hz|databases|nosuch|hash-max-*|timeout)|CONFIG SET (nosuch 1|hz abc|maxmemory-policy nosuch)
+CONFIG GET (maxmemory|maxmemory-policy|hz|databases|nosuch|hash-max-*list*|timeout)|CONFIG SET (nosuch 1|hz abc|maxmemory-policy nosuch)
 CLIENT (GETNAME|SETNAME <m>|GETREDIR|NO-EVICT on|HELP|NOSUCH|REPLY ON|TRACKINGINFO)|DEBUG NOSUCH|SLOWLOG (LEN_|RESET|NOSUCH|GET abc)
 LATENCY (LATEST_|RESET|NOSUCH)|MEMORY (NOSUCH|HELP)|PUBLISH ch <v>|PUBSUB (CHANNELS|NUMPAT|NUMSUB a b|NOSUCH)|RESET|NOSUCHCOMMAND <v>
 HELLO (4|abc)|AUTH x|OBJECT FREQ_ <k>|LOLWUT_|FLUSHDB [(ASYNC|SYNC|NOW)]|SCAN abc|SCAN 0 COUNT 0|SCAN 0 NOSUCH 1

@@ -170,7 +170,7 @@ _OF = {
     "integer": lambda w, r: r.choice((0, 1, 2, 3, 5, -1, 100)),
     "double": lambda w, r: r.choice(("0", "1", "1.5", "-2.25", "0.1", "100")),
     "pattern": lambda w, r: r.choice(_PATTERNS),
-    "parameter": lambda w, r: r.choice((*_SETTINGS, "hash-max-*", "maxmemory*", "timeout", "nosuch")),
+    "parameter": lambda w, r: r.choice((*_SETTINGS, "hash-max-*list*", "maxmemory*", "timeout", "nosuch")),
     ("config|set", "parameter"): _setting,
     ("config|set", "value"): lambda w, r: [],
     "value": lambda w, r: w.value(),
