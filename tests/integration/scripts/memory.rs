@@ -88,6 +88,7 @@ fn replies_of_called_commands_are_limited() {
     }
     let fill = "for i = 1, 30000 do redis.call('xadd', 'stream', '*', 'field', ('x'):rep(200)) end";
     assert_eq!(eval(&mut client, fill), "nil");
+    // The repeats stay below `holdfast-command-output-max`, which would refuse them first.
     for command in [
         "'xread', 'streams', unpack(streams)",
         "'mget', unpack(keys)",
@@ -96,7 +97,7 @@ fn replies_of_called_commands_are_limited() {
         "'srandmember', 'set', -100000000",
     ] {
         let keys = "local keys, streams = {}, {} \
-            for i = 1, 7000 do keys[i], streams[i] = 'k', i <= 3500 and 'stream' or '0' end";
+            for i = 1, 200 do keys[i], streams[i] = 'k', i <= 100 and 'stream' or '0' end";
         let script = format!("{keys} return redis.call({command})");
         assert_fails(&mut client, &script, MEMORY_MAX);
         let script = format!("{keys} redis.pcall({command}) return #redis.call('get', 'k')");

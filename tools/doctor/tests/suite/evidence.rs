@@ -452,7 +452,7 @@ fn a_part_is_known_through_a_link_and_with_a_suffix() {
     }
     fs::copy(&part, folder.path().join("a.2.incr.aof.bak")).expect("a copy");
     let (status, said) = run(folder.path(), "convert a.2.incr.aof.bak --output out");
-    assert!(status == 0 && said.contains("named as one part"), "{said}");
+    assert!(status == 4 && said.contains("named as one part"), "{said}");
 }
 
 #[test]

@@ -19,7 +19,16 @@ pub(crate) fn run(folder: &Path, line: &str) -> (i32, String) {
 
 /// The keys of a file by name, as JSON lines show them.
 pub(crate) fn keys_of(folder: &Path, file: &str) -> BTreeMap<String, serde_json::Value> {
-    let output = doctor(&["convert", file, "--to", "json", "--output", "-"], folder);
+    let words = [
+        "convert",
+        file,
+        "--to",
+        "json",
+        "--output",
+        "-",
+        "--allow-loss",
+    ];
+    let output = doctor(&words, folder);
     assert!(
         output.status.success(),
         "{}",

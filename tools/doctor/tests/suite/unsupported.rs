@@ -35,7 +35,7 @@ fn a_newer_version_or_type_is_unsupported_for_every_subcommand() {
                 format!("inspect {input} --keys"),
                 format!("memory {input}"),
                 format!("diff {input} {input}"),
-                format!("convert {input} --output out"),
+                format!("convert {input} --output out --allow-loss"),
                 format!("repair {input} --output out"),
             ] {
                 let (status, said) = run(folder.path(), &line);
