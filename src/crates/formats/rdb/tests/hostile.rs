@@ -114,7 +114,7 @@ fn unknown_versions_and_truncated_trailers_are_rejected() {
             "{version}"
         );
     }
-    for version in [35, 79, 101, u16::MAX] {
+    for version in [38, 79, 102, u16::MAX] {
         let result = restore(&payload(&body, version), &mut Builder::default());
         assert_matches!(result, Err(RestoreError::VersionOrChecksum), "{version}");
     }
@@ -176,8 +176,8 @@ fn each_kind_of_bad_header_has_its_own_error() {
     assert_matches!(error(b"*1\r\n$4\r\nPING"), FormatError::Magic { .. });
     assert_matches!(error(b"REDIS00x1"), FormatError::Magic { .. });
     assert_matches!(error(b"REDIS0000"), FormatError::Version { version: 0 });
-    assert_matches!(error(b"REDIS0035"), FormatError::Version { version: 35 });
-    assert_matches!(error(b"VALKEY101"), FormatError::Version { version: 101 });
+    assert_matches!(error(b"REDIS0038"), FormatError::Version { version: 38 });
+    assert_matches!(error(b"VALKEY102"), FormatError::Version { version: 102 });
 }
 
 #[test]
