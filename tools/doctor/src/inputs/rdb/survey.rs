@@ -308,10 +308,7 @@ fn read(
             end: reader.position(),
         });
     }
-    survey.end = reader.position();
-    survey.stops_servers = distinct.stops_servers;
-    survey.has_short_lengths = distinct.has_short_lengths;
-    survey.end_database(database);
+    survey.end_file(reader.position(), database, &distinct);
     if names.any_twice() {
         return broken(key_twice(survey.end), None);
     }
@@ -402,6 +399,13 @@ impl Survey {
             let metadata = (!key.metadata.is_empty()).then_some("a module's key metadata");
             self.foreign = module.and_then(absent_module).or(metadata);
         }
+    }
+
+    fn end_file(&mut self, end: u64, database: u64, distinct: &DuplicateCheck) {
+        self.end = end;
+        self.stops_servers = distinct.stops_servers;
+        self.has_short_lengths = distinct.has_short_lengths;
+        self.end_database(database);
     }
 
     fn end_database(&mut self, database: u64) {
