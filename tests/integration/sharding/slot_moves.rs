@@ -187,33 +187,33 @@ fn label_queries_fail_once_another_shard_owns_slots() {
     assert_eq!(parts, ["[b]", "[{a}]"]);
 }
 
+const WRITES_OF_EVERY_KIND: &[&str] = &[
+    "SET b stays",
+    "SET {a}string text PXAT 4000000000000",
+    "RPUSH {a}list x y",
+    "SADD {a}set 1 2",
+    "SADDEX {a}brief PXAT 4000000000000 MEMBERS 1 2",
+    "BLESS SET {a}set NO-EVICT",
+    r#"EVAL "for i = 1, 200 do redis.call('SADDEX', KEYS[1], 'EX', 9999, 'MEMBERS', 1, i) end" 1 {a}timed"#,
+    "ZADD {a}sorted 1 x 2 y",
+    "HSET {a}hash f 1 g 2",
+    "HPEXPIREAT {a}hash 4000000000000 FIELDS 1 f",
+    "PFADD {a}sketch x y z",
+    "BF.ADD {a}filter x",
+    "XADD {a}stream 1-1 f v",
+    "XGROUP CREATE {a}stream group 0",
+    "XREADGROUP GROUP group reader STREAMS {a}stream >",
+    "TS.CREATE {a}series LABELS kind raw",
+    "TS.CREATE {a}sums",
+    "TS.CREATERULE {a}series {a}sums AGGREGATION sum 10",
+    "TS.ADD {a}series 1 5",
+];
+
 #[test]
 fn every_kind_of_value_moves_with_its_ttls_and_survives_a_restart() {
     let per_shard = "--holdfast-series-queries-per-shard";
     let mut hosts = two_shards(&["--databases", "1", per_shard, "yes"]);
     let once = "ONCE {a}record 1000000 INCR {a}counter";
-    let writes = [
-        "SET b stays",
-        "SET {a}string text PXAT 4000000000000",
-        "RPUSH {a}list x y",
-        "SADD {a}set 1 2",
-        "SADDEX {a}brief PXAT 4000000000000 MEMBERS 1 2",
-        "BLESS SET {a}set NO-EVICT",
-        r#"EVAL "for i = 1, 200 do redis.call('SADDEX', KEYS[1], 'EX', 9999, 'MEMBERS', 1, i) end" 1 {a}timed"#,
-        "ZADD {a}sorted 1 x 2 y",
-        "HSET {a}hash f 1 g 2",
-        "HPEXPIREAT {a}hash 4000000000000 FIELDS 1 f",
-        "PFADD {a}sketch x y z",
-        "BF.ADD {a}filter x",
-        "XADD {a}stream 1-1 f v",
-        "XGROUP CREATE {a}stream group 0",
-        "XREADGROUP GROUP group reader STREAMS {a}stream >",
-        "TS.CREATE {a}series LABELS kind raw",
-        "TS.CREATE {a}sums",
-        "TS.CREATERULE {a}series {a}sums AGGREGATION sum 10",
-        "TS.ADD {a}series 1 5",
-        once,
-    ];
     let reads = [
         "GET {a}string",
         "PEXPIRETIME {a}string",
@@ -232,7 +232,8 @@ fn every_kind_of_value_moves_with_its_ttls_and_survives_a_restart() {
         "GET {a}counter",
     ];
     let mut source = hosts[0].client();
-    run(&mut source, &writes);
+    run(&mut source, WRITES_OF_EVERY_KIND);
+    run(&mut source, &[once]);
     let before = reads.map(|line| source.ask(line));
     assert_eq!(before.last().map(String::as_str), Some("1"));
     move_to(&hosts, 1);
