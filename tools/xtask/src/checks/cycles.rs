@@ -13,8 +13,16 @@ use crate::tree::{File, Tree};
 /// For the module path of each file, the files that it imports.
 type Graph<'a> = BTreeMap<&'a [&'a str], BTreeSet<&'a [&'a str]>>;
 
-/// Its keyspace holds every kind of state, and the code of each kind takes the keyspace.
-const EXEMPT_CRATE: &str = "src/crates/engine";
+const EXEMPT_CRATES: &[&str] = &[
+    // The readers of a start's sources return its error, and kinds of value name their parsers.
+    "src/crates/config",
+    // Its keyspace holds every kind of state, and the code of each kind takes the keyspace.
+    "src/crates/engine",
+    // The routes read the settings of the server that calls them.
+    "src/crates/http",
+    // The interpreter registers native functions, which call back into it.
+    "src/crates/lua",
+];
 
 pub(super) fn check(tree: &Tree, findings: &mut Vec<Finding>) {
     let mut files = modules(tree, "src");
@@ -22,7 +30,7 @@ pub(super) fn check(tree: &Tree, findings: &mut Vec<Finding>) {
     check_files(&files, 1, findings);
     for package in tree.packages() {
         let folder = package.folder.trim_suffix('/');
-        if folder.starts_with("src/crates/") && folder != EXEMPT_CRATE {
+        if folder.starts_with("src/crates/") && !EXEMPT_CRATES.contains(&folder) {
             check_files(&modules(tree, folder), 0, findings);
         }
     }

@@ -99,7 +99,7 @@ fn check_crate(tree: &Tree, (directory, order): Layers, findings: &mut Vec<Findi
 pub(super) fn modules<'a>(tree: &'a Tree, directory: &str) -> Vec<(&'a File, Vec<&'a str>)> {
     let prefix = format!("{directory}/");
     let mut nested = tree.packages();
-    nested.retain(|package| package.folder.starts_with(&prefix));
+    nested.retain(|package| package.folder.starts_with(&prefix) && package.folder != prefix);
     tree.rust_files()
         .filter(|file| {
             let is_inside = |folder| file.path.starts_with(folder);
