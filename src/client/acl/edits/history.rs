@@ -66,6 +66,11 @@ impl History {
         self.edits.contains_key(digest)
     }
 
+    /// Whether a value has had its turn, or a member still says it.
+    pub(super) fn knows(&self, digest: &str) -> bool {
+        self.has(digest) || self.members.values().any(|it| it.digest == digest)
+    }
+
     /// Whether a member that says this only follows the edits so far.
     pub(super) fn is_ahead_of(&self, member: u64, digest: &str) -> bool {
         let number = self.edits.get(digest);

@@ -205,7 +205,8 @@ impl Step {
         let still_works = self.is_password() && self.revocations().is_empty();
         let is_known = match self.subject {
             Subject::User(_) => self.note().is_some_and(|it| notes::has(store, &it)),
-            Subject::Option(_) => self.history.has(&self.digest),
+            Subject::Option(_) if self.history.knows(&self.digest) => return Past::Configured,
+            Subject::Option(_) => false,
         };
         match is_known && !still_works {
             false => Past::Never,
