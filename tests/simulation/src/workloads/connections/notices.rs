@@ -60,7 +60,7 @@ impl Notices {
             );
             return Err(Rule::Notifications.broken(what));
         }
-        if let Some((entry, _)) = self.untold(&place, end, scene) {
+        if let Some((entry, _)) = self.first_unnotified(&place, end, scene) {
             self.told.insert(place, (entry, u32::MAX));
         }
         Ok(())
@@ -78,13 +78,13 @@ impl Notices {
             .places()
             .filter(|it| it.database == 0);
         Rule::Notifications.forbid(places.filter_map(|place| {
-            let at = self.untold(place, end, scene)?;
+            let at = self.first_unnotified(place, end, scene)?;
             Some(format!("hears nothing of {}, changed at {at:?}", place.key))
         }))
     }
 
     /// The first change of a key that still lacks its notification.
-    fn untold(&self, place: &Place, end: Position, scene: Scene<'_>) -> Option<Position> {
+    fn first_unnotified(&self, place: &Place, end: Position, scene: Scene<'_>) -> Option<Position> {
         let told = self.told.get(place).copied().or(self.start)?;
         let is_owed = |it: &&Version| it.group == self.group && it.touch == Touch::Announced;
         let mut later = scene.oracle.versions().between(place, told, end).iter();
