@@ -5,6 +5,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use crate::disk_log::ReadSpan;
 use crate::frame::Fault;
 use crate::group_log::Lookup;
@@ -160,7 +162,9 @@ fn take_entries(
             continue;
         }
         *budget = budget.saturating_sub(entry.payload.len());
-        entries.push(entry);
+        // A slice would keep the whole frame in memory, once for each read that takes an entry from it.
+        let payload = Bytes::copy_from_slice(&entry.payload);
+        entries.push(Entry { payload, ..entry });
     }
     let next = entries
         .last()

@@ -344,3 +344,21 @@ fn a_corrupt_header_of_an_oversized_frame_before_later_frames_is_refused() {
     let refused = Wal::open(options);
     assert!(matches!(&refused, Err(WalError::Corrupt { offset, .. }) if *offset == giant as u64));
 }
+
+#[test]
+fn an_entry_that_is_read_from_disk_keeps_no_other_in_memory() {
+    let directory = directory();
+    let options = WalOptions {
+        tail_bytes_max: 0,
+        ..options(&directory)
+    };
+    let (wal, _) = Wal::open(options.clone()).expect("an empty directory");
+    append(&wal, (1..=3).map(|it| entry(it, vec![7; 5000])).collect());
+    wal.close().expect("nothing failed");
+
+    let (wal, _) = Wal::open(options).expect("a sealed log");
+    let mut read = wal.read(GROUP, 1..4, 1).expect("it is intact");
+    assert_eq!(read, [entry(1, vec![7; 5000])]);
+    let alone = read.remove(0).payload.try_into_mut();
+    assert_eq!(alone.map(|it| it.capacity()), Ok(5000));
+}
