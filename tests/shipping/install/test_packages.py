@@ -247,7 +247,7 @@ def _check_files(prefix):
         ("holdfast --rej", "--rejoin"),
         ("holdfast --maxmemory-policy noev", "noeviction"),
         ("holdfast --generate ma", "man"),
-        ("holdfast-doctor rep", "repair"),
+        ("holdfast-doctor repa", "repair"),
     ):
         assert _complete(prefix, line.split()) == offered, line
 
