@@ -98,7 +98,7 @@ fn check(core: &mut Core, name: Name) {
             error!(
                 %ledger,
                 database,
-                "ALARM: a ledger is broken, and its calls fail: {problem}; see docs/ledger.md#broken"
+                "ALARM: a ledger is broken, and its calls fail: {problem}; see docs/ledger-operations.md#broken"
             );
             names.insert(name);
         }

@@ -9,11 +9,14 @@ use holdfast_engine::error::ClusterError;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::ledger::guard;
 use holdfast_engine::{CommandError, Keyspace};
+use holdfast_ledger::LedgerError;
 
+use crate::client::acl::check::Denied;
 use crate::client::calls::Call;
 use crate::client::registry::Registered;
 use crate::client::requests::Wait;
 use crate::client::session::{Origin, Session};
+use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::exec::inspect;
 use crate::node::features;
@@ -67,11 +70,28 @@ pub(crate) fn guarded(keyspace: &Keyspace) -> impl Iterator<Item = (DatabaseInde
     databases.flat_map(move |it| guard::ledgers(keyspace, it).map(move |name| (it, name)))
 }
 
-/// Names the user for the journal entries of the next call.
-pub(crate) fn name_sender(core: &mut Core, session: &Session) {
-    let user = &mut core.group.keyspace_mut().ledger_sender.user;
-    user.clear();
-    user.extend_from_slice(&session.user.name);
+/// Names the user for the journal entries of the next call, and says whether routes bind it.
+pub(crate) fn name_sender(core: &mut Core, session: &Session, line: &[&[u8]]) {
+    let (registry, keyspace) = (core.execution.registry(), core.group.keyspace());
+    let may_set = session
+        .user
+        .may_set_terms(registry, line, keyspace, session.database);
+    let sender = &mut core.group.keyspace_mut().ledger_sender;
+    sender.needs_routes = !may_set;
+    sender.user.clear();
+    sender.user.extend_from_slice(&session.user.name);
+}
+
+/// Adds a payment that has lacked a route to ACL LOG and the audit trail, as a denial of its ledger's key.
+pub(crate) fn log_missing_route(
+    core: &mut Core,
+    session: &Session,
+    call: &Call<'_>,
+    error: &CommandError,
+) {
+    if call.command.writes_ledger && *error == LedgerError::NoRoute.into() {
+        users::log_denial(core, session, call.command, call.arguments, Denied::Key(1));
+    }
 }
 
 /// Whether a call may have to wait for a moment or for old entries. A payment hardly ever needs

@@ -53,8 +53,8 @@ pub(crate) struct Features {
 
 pub(crate) use crate::ledger::alarm::on_error as on_command_error;
 pub(crate) use crate::ledger::calls::{
-    check as check_ledger_keys, end_recall, is_ahead_of_log, may_hold as may_wait_for_ledger,
-    name_sender, wait_for_moment,
+    check as check_ledger_keys, end_recall, is_ahead_of_log, log_missing_route,
+    may_hold as may_wait_for_ledger, name_sender, wait_for_moment,
 };
 pub(crate) use crate::ledger::recall::{
     holds as waits_for_entries, holds_after as waits_for_entries_after,

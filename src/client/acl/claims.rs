@@ -55,9 +55,12 @@ pub(super) fn implied_command<'r>(
     line: &[&[u8]],
 ) -> Option<&'r Registered> {
     let applies = |it: &Implied| *it != Implied::LedgerSet || ledger::needs_set_right(line);
-    let name = command.rules.implies.filter(applies)?.name();
-    let implied = registry.named(name.as_bytes());
-    Some(implied.expect("an implied command is in the table"))
+    Some(named(registry, command.rules.implies.filter(applies)?))
+}
+
+pub(super) fn named(registry: &Registry, implied: Implied) -> &Registered {
+    let command = registry.named(implied.name().as_bytes());
+    command.expect("an implied command is in the table")
 }
 
 fn of_index(keyspace: &Keyspace, line: &[&[u8]]) -> Vec<Claim> {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use holdfast_config::{ChannelDefault, Config};
 use holdfast_engine::Keyspace;
+use holdfast_engine::command::Implied;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::users::UserStore;
@@ -114,6 +115,21 @@ impl User {
                 Err(Denied::Implied)
             }
             _ => Ok(()),
+        }
+    }
+
+    /// Whether the user may run LEDGER.SET on the ledger that a line names.
+    pub(crate) fn may_set_terms(
+        &self,
+        registry: &Registry,
+        line: &[&[u8]],
+        keyspace: &Keyspace,
+        selected: DatabaseIndex,
+    ) -> bool {
+        self.is_unrestricted() || {
+            let set = claims::named(registry, Implied::LedgerSet);
+            let scope = DatabaseScope::new(keyspace, selected);
+            self.permissions().check(set, line, scope, &[]).is_ok()
         }
     }
 

@@ -20,7 +20,8 @@ pub mod volumes;
 pub(crate) mod whole;
 
 pub use keys::{
-    KEY_PREFIX, is_volume_list, journal_key, keys_of, later_ids_key, owner_of, staged_key,
+    KEY_PREFIX, is_newer_part, is_volume_list, journal_key, keys_of, later_ids_key, owner_of,
+    staged_key,
 };
 pub use store::{inspect, warm};
 pub use upkeep::{damage, is_upkeep_due, take_upkeep_step};
@@ -42,6 +43,8 @@ pub(crate) struct Local {
 pub struct Sender {
     /// The name of the ACL user.
     pub user: Vec<u8>,
+    /// The user may not run LEDGER.SET on this ledger.
+    pub needs_routes: bool,
     /// The user may not add to the memory in use.
     pub is_out_of_memory: bool,
 }

@@ -11,10 +11,11 @@ use holdfast_formats::rdb::StreamId;
 
 use crate::booking::parties::{FIRST_PAIR, Parties};
 use crate::booking::update::Update;
-use crate::books::{Books, DIFFERS, broken};
+use crate::books::{Books, DIFFERS, MARK_FIELD, broken};
 use crate::error::{LedgerError, Reason};
 use crate::format::account::Account;
 use crate::format::amount::{Amount, Money};
+use crate::format::date::Date;
 use crate::format::fact::{Derived, Fact};
 use crate::format::id::Id;
 use crate::format::journal::{Basis, Change, Lifetime, Terms};
@@ -68,7 +69,7 @@ pub(crate) fn book(
             let identity = (&books.id(booking.id)?, update.call(booking, now.level));
             return accept(books, update, (booking, derived), identity);
         }
-        Fact::Capture(id, amount) => capture(books, update, id, amount)?,
+        Fact::Capture(id, amount, date) => capture(books, update, id, amount, date)?,
         Fact::Release(id, ending) => release(books, update, id, ending, now)?,
         Fact::Refuse(id, ref record) => update.put_record(&books.id(id)?, record, now),
         Fact::Forget(times, generation) => update.forget(times, generation),
@@ -79,6 +80,23 @@ pub(crate) fn book(
         Fact::Convert => old_data::convert(books, update)?,
         Fact::Close(last, count) => close(books, update, last, count)?,
         Fact::Prepend(volume, missing_count) => update.list(volume, missing_count),
+        Fact::Allow(route) => {
+            update.add_entry(&Change::Allow(route), None, now);
+            update.set(Part::Routes, MARK_FIELD, |_| ());
+            update.set(Part::Routes, &route.field(), |it| {
+                it.number(route.is_forcing)
+            });
+        }
+        Fact::Revoke(route) => {
+            update.add_entry(&Change::Revoke(route), None, now);
+            update.set(Part::Routes, MARK_FIELD, |_| ());
+            update.remove(Part::Routes, &route.field());
+        }
+        Fact::Seal(day) => {
+            update.add_entry(&Change::Seal(day), None, now);
+            update.put_seal(day);
+        }
+        Fact::IndexHolds => update.index_holds(books)?,
     }
     update.finish(books, now, |it| fact.write(it))
 }
@@ -279,6 +297,7 @@ fn capture(
     update: &mut Update,
     id: &[u8],
     amount: Amount,
+    date: Option<Date>,
 ) -> Result<(), LedgerError> {
     let ((id, hold), mut parties) = (open_hold(books, id)?, Parties::default());
     let (pair, _) = parties.release(books, &hold)?;
@@ -294,7 +313,8 @@ fn capture(
     let notes = Notes {
         memo: hold.memo,
         reference: hold.reference,
-        ..Notes::default()
+        date,
+        is_forced: false,
     };
     let change = Change::Capture(
         parties.payment(&id.text, notes, Basis::None),
@@ -307,6 +327,7 @@ fn capture(
         entry: update.entry,
         amount,
         is_whole: amount == hold.amount,
+        date,
         reversal: None,
     };
     update.remove_hold(&id, &hold);

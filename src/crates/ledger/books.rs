@@ -1,14 +1,17 @@
 //! `Books`: read access to one ledger. Each part is compared with the head before it is used.
 
 pub(crate) mod entries;
+pub(crate) mod holds;
 pub mod lookup;
+pub(crate) mod routes;
+pub(crate) mod seals;
 pub(crate) mod source;
 pub mod statement;
 pub(crate) mod summary;
 pub(crate) mod unwritten;
 pub(crate) mod warming;
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 
 use holdfast_formats::rdb::StreamId;
 use holdfast_formats::{DecimalBuffer, Element};
@@ -23,9 +26,10 @@ use crate::format::moments::{Step, TOLERANCE_MS, signed_time_of};
 use crate::format::occasion::Occasion;
 use crate::format::part::Part;
 use crate::format::record::{OpenHold, Record};
+use routes::Routes;
 use source::{Environment, Journal, Limits, ReadOrder, Source, Table, Unfit};
 
-/// The field that holds a table's mark in release 0.7.0. No name or id is empty.
+/// The field that holds a table's mark in release 0.7.0, and that keeps the table of routes. No name or id is empty.
 pub(crate) const MARK_FIELD: &[u8] = b"";
 
 /// One ledger, as it is now.
@@ -36,6 +40,7 @@ pub struct Books<'a> {
     /// `None` for a ledger that OPEN is about to create.
     pub(crate) journal: Option<&'a dyn Journal>,
     accounts: Option<&'a dyn Table>,
+    routes: &'a OnceCell<Routes>,
     /// A bit for each table that was found as the head says.
     verified: Cell<u32>,
 }
@@ -45,6 +50,8 @@ pub struct Books<'a> {
 pub(crate) struct KnownHead {
     pub(crate) bytes: Vec<u8>,
     pub(crate) decoded: Box<Head>,
+    /// Those of this head, once a call has needed them.
+    pub(crate) routes: OnceCell<Routes>,
 }
 
 impl KnownHead {
@@ -57,6 +64,7 @@ impl KnownHead {
                 let head = Head::decode(bytes, source.name());
                 *self.decoded = head.ok_or_else(|| problem("was renamed or edited"))?;
                 bytes.clone_into(&mut self.bytes);
+                self.routes.take();
                 Ok(true)
             }
             Err(Unfit::Expiring) => Err(problem(HAS_TTL)),
@@ -123,6 +131,7 @@ impl<'a> Books<'a> {
             head: &known.decoded,
             journal: None,
             accounts: None,
+            routes: &known.routes,
             verified: Cell::new(0),
         };
         if exists {
@@ -346,13 +355,10 @@ impl<'a> Books<'a> {
         part: Part,
         visit: &mut dyn FnMut(&[u8]),
     ) -> Result<(), LedgerError> {
-        const STEP_COUNT: usize = 1024;
-        let (table, mut cursor) = (self.table(part)?, Some(0));
-        let visit = &mut |field: Element<'_>, _: Element<'_>| {
-            visit(field.to_bytes(&mut DecimalBuffer::new()));
-        };
-        while let Some((table, from)) = table.zip(cursor) {
-            cursor = table.scan(from, STEP_COUNT, visit);
+        if let Some(table) = self.table(part)? {
+            for_each_in(table, &mut |field, _| {
+                visit(field.to_bytes(&mut DecimalBuffer::new()))
+            });
         }
         Ok(())
     }
@@ -385,6 +391,28 @@ impl<'a> Books<'a> {
             false => Ok(()),
         }
     }
+}
+
+/// Visits all fields with their values.
+fn for_each_in(table: &dyn Table, visit: &mut dyn FnMut(Element<'_>, Element<'_>)) {
+    const STEP_COUNT: usize = 1024;
+    let mut cursor = Some(0);
+    while let Some(from) = cursor {
+        cursor = table.scan(from, STEP_COUNT, visit);
+    }
+}
+
+/// The rank of the first member of a sorted set that passes a test, as all later ones do.
+fn first_rank(table: &dyn Table, passes: impl Fn(Element<'_>, f64) -> bool) -> usize {
+    let (mut low, mut high) = (0, table.fields_count());
+    while low < high {
+        let middle = low.midpoint(high);
+        match table.at_rank(middle).is_none_or(|it| passes(it.0, it.1)) {
+            true => high = middle,
+            false => low = middle + 1,
+        }
+    }
+    low
 }
 
 #[inline]

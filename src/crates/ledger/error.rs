@@ -2,6 +2,8 @@
 
 use thiserror::Error;
 
+use crate::format::date::Date;
+
 /// Only `Refused` may follow a change of its call.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each has its text")]
@@ -24,6 +26,12 @@ pub enum LedgerError {
         "NOLEDGER no such ledger; LEDGER.OPEN creates a new one, but one that has vanished must be restored"
     )]
     NoLedger,
+    #[error(
+        "NOPERM the user may not run LEDGER.SET, and lacks a route for a leg of this payment, or one with FORCE; see LEDGER.ROUTES"
+    )]
+    NoRoute,
+    #[error("SEALED the books are closed through {0}; send the payment with a later DATE")]
+    Sealed(Date),
     #[error("NOACCOUNT no such account")]
     NoAccount,
     #[error("NOHOLD no hold has this id")]
@@ -42,7 +50,9 @@ pub enum LedgerError {
     OnDisk,
     #[error("IOERR {0}, so nothing was done")]
     Unreadable(String),
-    #[error("BROKEN the ledger's keys do not belong together: {0}; see docs/ledger.md#broken")]
+    #[error(
+        "BROKEN the ledger's keys do not belong together: {0}; see docs/ledger-operations.md#broken"
+    )]
     Broken(String),
     #[error("TRYAGAIN the ledger is still releasing holds that have expired, so nothing was done")]
     Overdue,
@@ -80,6 +90,8 @@ pub enum LedgerError {
     InvalidAmount,
     #[error("ERR DATE must be a day such as 2026-12-31")]
     InvalidDate,
+    #[error("ERR this day has not yet ended in any time zone")]
+    DayNotEnded,
     #[error("ERR the first leg must have the payer and the payee of the hold")]
     OtherParties,
     #[error("ERR a reversal cannot be reversed; book a new transfer")]

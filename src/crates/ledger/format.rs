@@ -6,7 +6,7 @@
 //! | `amount`, `date`, `moments` | exact amounts; value dates; the times of entries |
 //! | `spelling`, `id` | the ways to write a UUID or ULID; where an id is filed |
 //! | `part`, `head`, `generations` | the parts of a ledger, what describes them, and those of UUIDv7 ids |
-//! | `order`, `notes` | the terms of a call |
+//! | `order`, `notes`, `route` | the terms of a call |
 //! | `account`, `record`, `journal`, `volume` | what is stored of an account, an id, a change, and of old changes |
 //! | `occasion`, `fact`, `wording` | what the leader has decided, and when; that in words |
 
@@ -25,6 +25,7 @@ pub(crate) mod occasion;
 pub(crate) mod order;
 pub(crate) mod part;
 pub(crate) mod record;
+pub(crate) mod route;
 pub(crate) mod spelling;
 pub mod volume;
 pub(crate) mod wording;

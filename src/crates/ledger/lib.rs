@@ -27,6 +27,8 @@ mod tests;
 
 pub use booking::update::{Action, Edit, Edits, Store, Update, Write};
 pub use books::entries::{AllEntries, EntryReader, Job, ReadError, Recall};
+pub use books::routes::Routes;
+pub use books::seals::{Seal, seals_in};
 pub use books::source::{ClockStep, Environment, Journal, Limits, ReadOrder, Source, Table, Unfit};
 pub use books::summary::Summary;
 pub use books::unwritten::{Unwritten, UnwrittenVolumes};
@@ -44,6 +46,7 @@ pub use format::occasion::{Level, Occasion};
 pub use format::order::{Booking, Kind, Order, Orders};
 pub use format::part::Part;
 pub use format::record::{OpenHold, Record};
+pub use format::route::Route;
 pub use format::wording::words_of_fact;
 pub use format::{journal, volume};
 pub use open::OpenLedger;

@@ -134,7 +134,7 @@ impl Leader {
                 result.map(drop::<StreamId>)
             }
             Call::Capture(id, units) => self.run(|books, update| {
-                payments::capture(books, update, &id_text(id), units.map(amount)).map(drop)
+                payments::capture(books, update, &id_text(id), units.map(amount), None).map(drop)
             }),
             Call::Void(id) => self.run(|books, update| payments::void(books, update, &id_text(id))),
             Call::Freeze(account, is_frozen) => {

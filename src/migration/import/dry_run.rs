@@ -11,6 +11,7 @@ use std::hash::{BuildHasher, RandomState};
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
+use holdfast_engine::ledger::is_newer_part;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::options::Options;
 use holdfast_engine::origin::is_search_command;
@@ -102,10 +103,11 @@ fn needs_level_ten(batch: &Batch) -> bool {
     let has_ttls = |payload: &[u8]| rdb::payload_version(payload) == Some(VERSION_OF_MEMBER_TTLS);
     match batch {
         Batch::Items(items) => items.iter().any(|item| {
-            matches!(item, Item::Key { payload, is_blessed, .. } if *is_blessed || has_ttls(payload))
+            matches!(item, Item::Key { key, payload, is_blessed, .. }
+                if *is_blessed || has_ttls(payload) || is_newer_part(key))
         }),
         Batch::Piece(_, _, piece) => has_ttls(piece),
-        Batch::End(key) => key.record.is_blessed,
+        Batch::End(key) => key.record.is_blessed || is_newer_part(&key.upload.key),
         Batch::Users(..) | Batch::Volume(..) => false,
     }
 }
@@ -187,9 +189,9 @@ impl<'a> DryRun<'a> {
 
     fn execute_batch(&mut self, batch: &Batch) -> Result<bool, ImportError> {
         if needs_level_ten(batch) {
-            let allowed = self
-                .keyspace
-                .require_level_ten("blessed keys and TTLs of set members");
+            let allowed = self.keyspace.require_level_ten(
+                "blessed keys, TTLs of set members, and ledgers with routes, seals or many holds",
+            );
             allowed.map_err(failed("RESTORE"))?;
         }
         let engine = &mut Engine {

@@ -141,7 +141,7 @@ fn run_guarded(
         return (core.group.keyspace().observed.take_need(), Some(error));
     }
     if command.writes_ledger {
-        features::name_sender(core, session);
+        features::name_sender(core, session, arguments);
     }
     let before = core.group.replication().effects.mark();
     let (required_seq, error) = match session.usage.reached_memory_limit.get() {
@@ -152,6 +152,7 @@ fn run_guarded(
     };
     if let Some(error) = &error {
         features::on_command_error(core, session.database, (command, arguments), error);
+        features::log_missing_route(core, session, call, error);
     }
     if command.is_audited {
         let status = error.as_ref().map_or(Status::Ok, |_| Status::Failed);

@@ -83,7 +83,7 @@ fn force_needs_the_right_to_run_ledger_set() {
         "LEDGER.TRANSFER wallet fine bob bank 500 MEMO x force",
         "LEDGER.REVERSE wallet back deposit FORCE",
     ];
-    let denial = "no permissions to run the 'ledger.set' command";
+    let denial = "NOPERM the user may not run LEDGER.SET";
     for line in forced {
         let script = format!("EVAL \"return redis.call(unpack(ARGV))\" 0 {line}");
         expect_parts(
@@ -93,8 +93,8 @@ fn force_needs_the_right_to_run_ledger_set() {
                 (&format!("ONCE op 9000 {line}"), denial),
                 (&script, denial),
                 ("MULTI", "OK"),
-                (line, denial),
-                ("EXEC", "EXECABORT"),
+                (line, "QUEUED"),
+                ("EXEC", denial),
             ],
         );
     }
@@ -108,6 +108,63 @@ fn force_needs_the_right_to_run_ledger_set() {
         book(&mut app, line);
     }
     expect(&mut app, &[("LEDGER.BALANCE wallet bob", "-500.00")]);
+}
+
+#[test]
+fn routes_bind_a_user_in_scripts_and_transactions_too() {
+    let node = Node::start();
+    let (mut admin, mut app) = (node.client(), node.client());
+    open_wallet(&mut admin);
+    let rules = "ACL SETUSER app on nopass ~* +@all -ledger.set (~other +ledger.set)";
+    expect(
+        &mut admin,
+        &[(rules, "OK"), ("LEDGER.ALLOW wallet app ann *", "OK")],
+    );
+    let (theft, denial) = (
+        "LEDGER.TRANSFER wallet theft bank bob 1000000",
+        "lacks a route",
+    );
+    let no_right = "no permissions to run the 'ledger.set' command";
+    expect_parts(
+        &mut app,
+        &[
+            ("AUTH app x", "OK"),
+            ("LEDGER.ALLOW wallet app * *", no_right),
+            ("LEDGER.REVOKE wallet app ann *", no_right),
+            ("LEDGER.SEAL wallet 2020-01-01", no_right),
+            (theft, denial),
+            (
+                "ACL LOG 1",
+                "reason key context toplevel object wallet username app",
+            ),
+            (&format!("ONCE op 9000 {theft}"), denial),
+            (
+                &format!("EVAL \"return redis.call(unpack(ARGV))\" 0 {theft}"),
+                denial,
+            ),
+            ("MULTI", "OK"),
+            ("SET paid yes", "QUEUED"),
+            (theft, "QUEUED"),
+            ("EXEC", denial),
+            ("EXISTS paid", "0"),
+            ("LEDGER.GET wallet theft", "nil"),
+        ],
+    );
+    book(&mut app, "LEDGER.TRANSFER wallet rent ann bob 1");
+    // A route that was rolled back grants nothing.
+    expect_parts(
+        &mut admin,
+        &[
+            ("MULTI", "OK"),
+            ("LEDGER.ALLOW wallet app * *", "QUEUED"),
+            ("LEDGER.ROUTES wallet", "QUEUED"),
+            ("SET paid yes", "QUEUED"),
+            ("INCR paid", "QUEUED"),
+            ("EXEC", "not an integer"),
+        ],
+    );
+    expect_parts(&mut app, &[(theft, denial)]);
+    book(&mut admin, theft);
 }
 
 #[test]

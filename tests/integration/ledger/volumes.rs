@@ -115,7 +115,7 @@ fn the_dumps_of_its_keys_do_not_pass_for_a_whole_ledger() {
             assert_eq!(reply.expect("a reply"), b"+OK\r\n");
         }
     }
-    expect(&mut other, &[("LEDGER.RESTORE wallet new:", "[0 []]")]);
+    expect(&mut other, &[("LEDGER.RESTORE wallet new:", "[0 [] []]")]);
     for (line, _) in &sale.reads {
         expect_parts(&mut other, &[(line, "IOERR")]);
     }

@@ -26,6 +26,9 @@ CAPTURE 7 0
 OPEN eve EUR
 SET eve CLOSED YES
 SET shop FROZEN YES
+ALLOW app ann * FORCE
+REVOKE app ann *
+SEAL 2025-12-31
 """
 
 

@@ -128,6 +128,10 @@ LEDGER.TRANSFER @:wallet parcel bank bob 3 AGAINST parcels
 LEDGER.HOLD @:wallet rest bank bob 2
 LEDGER.TRANSFER @:wallet part bank bob 1 AGAINST rest
 LEDGER.CAPTURE @:wallet rest 0
+LEDGER.ALLOW @:wallet app ann b* FORCE
+LEDGER.SEAL @:wallet 2025-12-31
+LEDGER.HOLD @:wallet dated bank bob 1
+LEDGER.CAPTURE @:wallet dated DATE 2026-01-01
 """
 # Their replies contain times, so they are recorded from the leader.
 NEWER_READS = f"""
@@ -164,6 +168,9 @@ LEDGER.GET @:wallet refund
 LEDGER.GET @:wallet parcels
 LEDGER.GET @:wallet rest
 LEDGER.ACCOUNT @:wallet eve
+LEDGER.ROUTES @:wallet
+LEDGER.HOLDS @:wallet bob
+LEDGER.GET @:wallet dated
 LEDGER.FIND @:wallet order-1
 LEDGER.GET @:wallet {HASH}
 LEDGER.GET @:wallet {ULID_AS_UUID}

@@ -95,7 +95,7 @@ pub enum Channels {
 /// A command whose work another one can do, with the same key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Implied {
-    /// LEDGER.SET, in a line that grants an overdraft.
+    /// LEDGER.SET, in a line that grants an overdraft, changes a route or seals a day.
     LedgerSet,
 }
 

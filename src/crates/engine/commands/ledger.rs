@@ -1,6 +1,7 @@
 //! The LEDGER commands: their arguments and replies. The rules are in [`holdfast_ledger::rules`].
 
 mod booking;
+mod controls;
 mod history;
 mod lookup;
 mod pay;
@@ -21,8 +22,11 @@ pub use read::{WAIT_MS_MAX, awaited_ms};
 pub const COMMANDS: &[Command<Handler>] = &[
     writing(terms::OPEN).implies(Implied::LedgerSet),
     privileged(writing(terms::SET)),
-    writing(pay::TRANSFER).implies(Implied::LedgerSet),
-    writing(pay::REVERSE).implies(Implied::LedgerSet),
+    like_set(controls::ALLOW),
+    like_set(controls::REVOKE),
+    like_set(controls::SEAL),
+    writing(pay::TRANSFER),
+    writing(pay::REVERSE),
     writing(pay::HOLD),
     writing(pay::CAPTURE),
     writing(pay::VOID),
@@ -31,6 +35,8 @@ pub const COMMANDS: &[Command<Handler>] = &[
     reading(read::BALANCE),
     reading(read::ACCOUNT),
     reading(read::STATEMENT),
+    reading(read::HOLDS),
+    reading(controls::ROUTES),
     reading(read::SCAN),
     reading(history::ENTRIES),
     privileged(of_ledger(history::VOLUME)).keys(&[KeySpec::UPDATE]),
@@ -43,14 +49,15 @@ pub const EFFECTS: &[Command<Handler>] = &[writing(
     Command::write("ledger.book", Group::Module, store::replay).arity(Arity::Exactly(3)),
 )];
 
-/// Whether a line grants an overdraft, or passes one with FORCE. It need not be well-formed.
+/// Whether the line of a command that implies LEDGER.SET needs that right. It need not be well-formed.
 #[must_use]
 pub fn needs_set_right(words: &[&[u8]]) -> bool {
-    if words[0].eq_ignore_ascii_case(b"LEDGER.OPEN") {
-        return terms::grants_overdraft(words);
-    }
-    words.iter().any(|it| it.eq_ignore_ascii_case(b"FORCE"))
-        && booking::in_line(words).is_some_and(|it| it.notes.is_forced)
+    !words[0].eq_ignore_ascii_case(b"LEDGER.OPEN") || terms::grants_overdraft(words)
+}
+
+/// A rule that has taken LEDGER.SET from a user keeps these away too.
+const fn like_set(command: Command<Handler>) -> Command<Handler> {
+    privileged(writing(command)).implies(Implied::LedgerSet)
 }
 
 /// These take entries out of the journal, so only the audit trail can say who has sent them.

@@ -134,6 +134,13 @@ pub fn is_volume_list(key: &[u8]) -> bool {
     key.ends_with(b":volumes") && key.windows(KEY_PREFIX.len()).any(|it| it == KEY_PREFIX)
 }
 
+/// Whether a key is a part of a ledger that needs format level 10.
+#[must_use]
+pub fn is_newer_part(key: &[u8]) -> bool {
+    let name = owner_of(key).and_then(|it| Name::new(it).ok());
+    name.is_some_and(|name| Part::NEWER.iter().any(|&it| *name.key(it) == *key))
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
 //! Deletes or replaces a whole ledger, in one step.
 
 use holdfast_formats::Element;
-use holdfast_ledger::rules::{payments, restoring};
-use holdfast_ledger::{Books, LedgerError, Part};
+use holdfast_ledger::rules::{controls, payments, restoring};
+use holdfast_ledger::{Books, Date, LedgerError, Part, Routes, seals_in};
 
 use super::comparison::Comparison;
 use super::keys::Name;
@@ -51,13 +51,20 @@ pub(crate) fn prepare_restore(context: &ReadContext<'_>, name: &[u8], prefix: &[
     }
 }
 
-/// Replaces a ledger by the one whose keys are staged under `prefix`. Returns the ids that it has voided:
-/// those whose outcome is lost, and for which a resend would get another one.
+/// What a restore has taken back.
+pub(crate) struct Undone {
+    /// The ids whose outcome is lost, and for which a resend would get another one.
+    pub(crate) voided: Vec<Vec<u8>>,
+    /// The days of the seals that the restored ledger lacks.
+    pub(crate) seals: Vec<Date>,
+}
+
+/// Replaces a ledger by the one whose keys are staged under `prefix`. The present routes stay.
 pub(crate) fn restore(
     context: &mut WriteContext<'_>,
     name: &[u8],
     prefix: &[u8],
-) -> Result<Vec<Vec<u8>>, CommandError> {
+) -> Result<Undone, CommandError> {
     let live = Name::new(name)?;
     let staged = live.staged(prefix).ok_or(LedgerError::InvalidPrefix)?;
     if is_foreign(context, live) {
@@ -78,6 +85,27 @@ pub(crate) fn restore(
         Err(LedgerError::NoLedger) => Err(LedgerError::NothingStaged),
         compared => compared,
     }?;
+    let table = |name: Name<'_>, part| {
+        context
+            .keyspace
+            .stored(context.database, context.key(&name.key(part)))
+    };
+    let routes = |name| {
+        table(name, Part::Routes)
+            .map(|it| Routes::of(it))
+            .transpose()
+    };
+    let (restored_routes, present_routes) = (routes(staged)?.unwrap_or_default(), routes(live)?);
+    let seals = |name| {
+        table(name, Part::Seals)
+            .into_iter()
+            .flat_map(|it| seals_in(it))
+    };
+    let kept_count = seals(live)
+        .zip(seals(staged))
+        .take_while(|it| it.0 == it.1)
+        .count();
+    let seals = seals(live).skip(kept_count).map(|it| it.0).collect();
     comparison.discard(context.keyspace);
     delete(context, name)?;
     for (from, to) in staged.keys().zip(live.keys()) {
@@ -94,6 +122,9 @@ pub(crate) fn restore(
             restoring::forget(books, update, times)
         })?;
     }
+    if let Some(present) = present_routes {
+        keep_routes(context, name, &restored_routes, &present)?;
+    }
     let mut voided = Vec::new();
     for id in later_ids {
         if store::run(context, name, |books, update| {
@@ -102,7 +133,27 @@ pub(crate) fn restore(
             voided.push(id);
         }
     }
-    Ok(voided)
+    Ok(Undone { voided, seals })
+}
+
+fn keep_routes(
+    context: &mut WriteContext<'_>,
+    name: &[u8],
+    restored: &Routes,
+    present: &Routes,
+) -> Result<(), LedgerError> {
+    let [revoked, allowed] = restoring::route_changes(restored, present);
+    for route in revoked {
+        store::run(context, name, |books, update| {
+            controls::revoke(books, update, route)
+        })?;
+    }
+    for route in allowed {
+        store::run(context, name, |books, update| {
+            restoring::allow(books, update, route)
+        })?;
+    }
+    store::run(context, name, restoring::require_routes)
 }
 
 /// The ids that the staged books lack, and the holds that have ended since. The doctor

@@ -12,10 +12,16 @@ use holdfast_engine::values::encodings::Encodings;
 use holdfast_engine::{Keyspace, digest};
 
 const RELEASE_0_8_0: &str = include_str!("../../../../tests/fixtures/release-0.8.0/facts.txt");
+const LEVEL_10: &str = include_str!("../../../../tests/fixtures/facts-level-10.txt");
 
 #[test]
 fn each_fact_of_release_0_8_0_leads_to_its_digest() {
     assert_eq!(first_difference(RELEASE_0_8_0), None);
+}
+
+#[test]
+fn each_fact_of_format_level_10_leads_to_its_digest() {
+    assert_eq!(first_difference(LEVEL_10), None);
 }
 
 #[test]

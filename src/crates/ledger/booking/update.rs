@@ -7,10 +7,11 @@ use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
 
 use crate::books::source::{Source, Table};
-use crate::books::{Books, KnownHead, MARK_FIELD};
+use crate::books::{Books, EDITED, KnownHead, MARK_FIELD, broken, holds};
 use crate::error::LedgerError;
 use crate::format::account::Account;
 use crate::format::codec::Writer;
+use crate::format::date::Date;
 use crate::format::generations::Times;
 use crate::format::head::Head;
 use crate::format::id::{Id, Uuid7};
@@ -168,6 +169,9 @@ impl Update {
         if let Some(deadline_ms) = hold.deadline_ms {
             self.edit(Part::Deadlines, id.field(), Action::Score(deadline_ms));
         }
+        if self.head.len(Part::Parties) > 0 {
+            self.edit_parties(id.field(), hold, &Action::Score(0));
+        }
     }
 
     pub(crate) fn remove_hold(&mut self, id: &Id<'_>, hold: &OpenHold<'_>) {
@@ -175,6 +179,35 @@ impl Update {
         if hold.deadline_ms.is_some() {
             self.remove(Part::Deadlines, id.field());
         }
+        if self.head.len(Part::Parties) > 0 {
+            self.edit_parties(id.field(), hold, &Action::Remove);
+        }
+    }
+
+    /// Starts the index of the open holds.
+    pub(crate) fn index_holds(&mut self, books: &Books<'_>) -> Result<(), LedgerError> {
+        books
+            .for_each_hold(&mut |field, hold| self.edit_parties(field, hold, &Action::Score(0)))?;
+        (!self.edits.is_empty()).ok_or_else(|| broken(Part::Holds, EDITED))
+    }
+
+    fn edit_parties(&mut self, field: &[u8], hold: &OpenHold<'_>, action: &Action<Span>) {
+        for account in [hold.from, hold.to] {
+            self.edit(
+                Part::Parties,
+                &holds::member_of(account, field),
+                action.clone(),
+            );
+        }
+    }
+
+    /// Lists the fact's entry as the seal of a day.
+    pub(crate) fn put_seal(&mut self, day: Date) {
+        self.edit(
+            Part::Seals,
+            &self.entry.text(),
+            Action::Score(day.number().into()),
+        );
     }
 
     /// Stores a final record. That of a hash which looks like a UUIDv7 of the future is kept for good.
@@ -281,8 +314,10 @@ impl Update {
             let len = store.write(write);
             if let Write::Edit(part, _) = write {
                 lens[part.index()] = len as u64;
-                if part == Part::Deadlines {
-                    deadline_ms = first_deadline_ms(&store.source());
+                match part {
+                    Part::Deadlines => deadline_ms = first_deadline_ms(&store.source()),
+                    Part::Routes => drop(known.routes.take()),
+                    _ => {}
                 }
             }
         });

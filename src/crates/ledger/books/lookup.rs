@@ -207,6 +207,7 @@ fn record_of(key: &[u8], entries: &[Stored<'_>]) -> Option<Record<'static>> {
                         entry,
                         amount,
                         is_whole: Some(amount) == left,
+                        date: payment.notes.date,
                         reversal: None,
                     });
                 }

@@ -30,6 +30,8 @@ pub trait Source {
     fn deadline_in(&self, lifetime_ms: i64) -> Option<(i64, i64)>;
     /// The jumps of the wall clock from a log time on, oldest first.
     fn clock_steps(&self, from_log_ms: i64) -> Vec<ClockStep>;
+    /// Whether a glob pattern matches a name.
+    fn matches(&self, pattern: &[u8], name: &[u8]) -> bool;
 }
 
 /// Why a part cannot be used.
@@ -105,6 +107,8 @@ pub struct Environment<'a> {
     pub limits: &'a Limits,
     /// The sender may not add to the memory in use.
     pub is_out_of_memory: bool,
+    /// The sender may not run LEDGER.SET, so routes bind it.
+    pub needs_routes: bool,
     /// The node's policy evicts keys that have no TTL.
     pub evicts_any_key: bool,
     /// What was read from volumes for this call.

@@ -11,6 +11,7 @@ use crate::books::entries::{AllEntries, Question};
 use crate::books::lookup;
 use crate::error::LedgerError;
 use crate::format::amount::Money;
+use crate::format::date::Date;
 use crate::format::journal::{Links, Payment, Stored};
 use crate::format::moments::{Moment, Step};
 use holdfast_formats::parse_i64;
@@ -85,6 +86,10 @@ pub struct Line {
     pub balance: Money,
     /// That of the payment.
     pub memo: Rc<[u8]>,
+    /// Its REF.
+    pub reference: Rc<[u8]>,
+    /// Its DATE.
+    pub date: Option<Date>,
 }
 
 /// A page of lines, newest first, and the cursor of the next page unless the period has no more.
@@ -170,7 +175,8 @@ impl Trace {
                 if !has_room(&page, bytes) {
                     return Ok((Some(cursor), page));
                 }
-                bytes += LINE_BYTES + line.id.len() + line.other.len() + line.memo.len();
+                bytes += LINE_BYTES + line.id.len() + line.other.len();
+                bytes += line.memo.len() + line.reference.len();
                 page.push(line);
                 cursor.shown_count += 1;
             }
@@ -210,6 +216,7 @@ impl Trace {
 
     fn lines_of(&self, entry: StreamId, payment: &Payment<'_>) -> Option<(Vec<Line>, Links)> {
         let (id, memo) = (Rc::from(payment.id), Rc::from(payment.notes.memo));
+        let reference = Rc::from(payment.notes.reference);
         let (mut lines, mut links) = (Vec::new(), None);
         for leg in &payment.legs {
             let (own, other, units) = match &self.name[..] {
@@ -228,6 +235,8 @@ impl Trace {
                 },
                 balance: own.balance,
                 memo: Rc::clone(&memo),
+                reference: Rc::clone(&reference),
+                date: payment.notes.date,
             });
         }
         Some((lines, links?))

@@ -2,8 +2,12 @@
 
 use std::fmt;
 
+const DAY_MS: i64 = 86_400_000;
+/// How far the easternmost time zone is ahead of UTC.
+const ZONE_MS_MAX: i64 = 14 * 3_600_000;
+
 /// A day of the Gregorian calendar, in the years 1 to 9999.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Date(u32);
 
 impl Date {
@@ -21,6 +25,17 @@ impl Date {
     #[must_use]
     pub const fn parts(self) -> (u32, u32, u32) {
         (self.0 / 10_000, self.0 / 100 % 100, self.0 % 100)
+    }
+
+    /// When it ends in the first time zone, in Unix milliseconds.
+    pub(crate) fn first_end_ms(self) -> i64 {
+        const DAYS_BEFORE_1970: i64 = 719_468;
+        // Years begin in March here, so that a leap day comes last.
+        let (year, month, day) = self.parts();
+        let (year, month) = (year - u32::from(month < 3), (month + 9) % 12);
+        let leap_days = year / 4 - year / 100 + year / 400;
+        let days = 365 * year + leap_days + (153 * month + 2) / 5 + day;
+        (i64::from(days) - DAYS_BEFORE_1970) * DAY_MS - ZONE_MS_MAX
     }
 
     /// Its eight digits.
@@ -45,5 +60,18 @@ impl fmt::Display for Date {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (year, month, day) = self.parts();
         write!(formatter, "{year:04}-{month:02}-{day:02}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_day_ends_a_day_after_the_one_before() {
+        let days = (19_700_101..=24_001_231).filter_map(Date::of_number);
+        for (day, count) in days.zip(1..) {
+            assert_eq!(day.first_end_ms(), count * DAY_MS - ZONE_MS_MAX, "{day}");
+        }
     }
 }

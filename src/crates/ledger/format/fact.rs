@@ -6,6 +6,7 @@ use holdfast_formats::rdb::StreamId;
 
 use crate::format::amount::{Amount, DECIMALS_MAX, Money};
 use crate::format::codec::{Reader, Writer};
+use crate::format::date::Date;
 use crate::format::generations::Times;
 use crate::format::head::{read_step, write_step};
 use crate::format::id::Id;
@@ -14,6 +15,7 @@ use crate::format::moments::Step;
 use crate::format::order::Booking;
 use crate::format::part::GENERATIONS_MAX;
 use crate::format::record::{Ending, Record};
+use crate::format::route::Route;
 use crate::format::spelling::UuidText;
 use crate::format::volume::Volume;
 
@@ -32,7 +34,7 @@ pub(crate) enum Fact<'a> {
     },
     /// A transfer, a hold or a reversal.
     Book(Booking<'a>, Derived),
-    Capture(&'a [u8], Amount),
+    Capture(&'a [u8], Amount, Option<Date>),
     /// A hold ends without a payment.
     Release(&'a [u8], Ending),
     /// An id gets the record of a refusal, or of a VOID.
@@ -47,6 +49,11 @@ pub(crate) enum Fact<'a> {
     Close(StreamId, u64),
     /// A volume goes before all entries. So many are still missing before it.
     Prepend(Volume, u64),
+    Allow(Route<'a>),
+    Revoke(Route<'a>),
+    Seal(Date),
+    /// The open holds are listed by their accounts from now on.
+    IndexHolds,
 }
 
 /// What the leader has worked out for a booking, from its clock or from entries that another node may have on disk.
@@ -94,6 +101,7 @@ impl<'a> Fact<'a> {
                 | Self::Step(..)
                 | Self::Convert
                 | Self::Close(..)
+                | Self::IndexHolds
         )
     }
 
@@ -124,9 +132,10 @@ impl<'a> Fact<'a> {
                 writer.number(standing.number());
             }
             Self::Book(ref booking, ref derived) => derived.write_fact(booking, None, writer),
-            Self::Capture(id, amount) => {
-                begin(b'c', id);
+            Self::Capture(id, amount, date) => {
+                begin(if date.is_some() { b'C' } else { b'c' }, id);
                 writer.signed(amount.0);
+                date.inspect(|it| writer.number(it.number()));
             }
             Self::Release(id, ending) => {
                 begin(b'l', id);
@@ -158,6 +167,19 @@ impl<'a> Fact<'a> {
                 writer.text(&volume.to_bytes());
                 writer.number(missing_count);
             }
+            Self::Allow(route) | Self::Revoke(route) => {
+                writer.number(if let Self::Allow(_) = self {
+                    b'a'
+                } else {
+                    b'x'
+                });
+                route.write(writer);
+            }
+            Self::Seal(day) => {
+                writer.number(b'd');
+                writer.number(day.number());
+            }
+            Self::IndexHolds => writer.number(b'i'),
         }
     }
 
@@ -179,7 +201,14 @@ impl<'a> Fact<'a> {
                 let (id, derived) = (reader.id(id)?, Derived::read(reader)?);
                 Self::Book(Booking::read(id, reader)?, derived)
             }
-            b'c' => Self::Capture(reader.id(id)?, Amount::stored(reader.signed()?)?),
+            kind @ (b'c' | b'C') => Self::Capture(
+                reader.id(id)?,
+                Amount::stored(reader.signed()?)?,
+                match kind {
+                    b'C' => Some(Date::of_number(reader.number()?)?),
+                    _ => None,
+                },
+            ),
             b'l' => Self::Release(reader.id(id)?, Ending::of_number(reader.number()?)?),
             b'r' => Self::Refuse(reader.id(id)?, Record::read(reader)?),
             b'f' => {
@@ -190,6 +219,10 @@ impl<'a> Fact<'a> {
             b'u' => Self::Convert,
             b'v' => Self::Close(reader.entry()?, reader.number()?),
             b'p' => Self::Prepend(Volume::from_bytes(reader.text()?)?, reader.number()?),
+            b'a' => Self::Allow(Route::read(reader)?),
+            b'x' => Self::Revoke(Route::read(reader)?),
+            b'd' => Self::Seal(Date::of_number(reader.number()?)?),
+            b'i' => Self::IndexHolds,
             _ => return None,
         })
     }

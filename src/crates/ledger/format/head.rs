@@ -13,6 +13,8 @@ use crate::format::part::{GENERATIONS_MAX, Part};
 /// Starts every head. The version of the ledger's format follows.
 const TAG: &[u8] = b"\xffLEDGER";
 const VERSION: u8 = b'2';
+/// That of a head which also has the lengths of [`Part::NEWER`]. Only a ledger with such a table gets it.
+const NEWER_VERSION: u8 = b'3';
 /// That of release 0.7.0.
 const OLD_VERSION: u8 = b'1';
 
@@ -81,13 +83,15 @@ impl Head {
         let generations = self.generations.kept.iter();
         let generations = generations.map(|it| Part::Generation(it.number));
         let volumes = (!self.is_old()).then_some(Part::Volumes);
-        Part::TABLES.into_iter().chain(generations).chain(volumes)
+        let tables = Part::TABLES.into_iter().chain(generations).chain(volumes);
+        tables.chain(Part::NEWER.into_iter().filter(|&it| self.len(it) > 0))
     }
 
     /// Each call reads and writes a head, so it is made of words.
     pub(crate) fn write(&self, name: &[u8], writer: &mut Writer) {
         writer.bytes(TAG);
-        writer.number(VERSION);
+        let newer_lens = Some(Part::NEWER.map(|it| self.len(it))).filter(|&it| it != [0; _]);
+        writer.number(newer_lens.map_or(VERSION, |_| NEWER_VERSION));
         let (end, generations) = (self.journal, &self.generations);
         let due = [
             self.deadline_ms,
@@ -116,6 +120,7 @@ impl Head {
             writer.word(self.len(Part::Generation(it.number)));
         }
         writer.word(self.len(Part::Volumes));
+        newer_lens.inspect(|&it| writer.words(it));
         writer.number(self.generations.forgotten.len() as u64);
         for &(oldest_ms, newest_ms) in &self.generations.forgotten {
             writer.time(oldest_ms);
@@ -127,6 +132,7 @@ impl Head {
     /// `None` unless it is the head of the ledger with this name.
     pub(crate) fn decode(bytes: &[u8], name: &[u8]) -> Option<Self> {
         let reader = &mut Reader(bytes.strip_prefix(TAG)?);
+        let version = *reader.0.first()?;
         let due = Due::read(reader)?;
         reader.text().filter(|&own| own == name)?;
         let mut head = Self {
@@ -135,12 +141,12 @@ impl Head {
         };
         match due.is_old {
             true => head.read_old(reader)?,
-            false => head.read(reader, due.journal_bytes)?,
+            false => head.read(reader, version, due.journal_bytes)?,
         }
         Some(head)
     }
 
-    fn read(&mut self, reader: &mut Reader<'_>, bytes: u64) -> Option<()> {
+    fn read(&mut self, reader: &mut Reader<'_>, version: u8, bytes: u64) -> Option<()> {
         let (ms, sequence) = (reader.word()?, reader.word()?);
         self.journal = JournalEnd {
             last: StreamId { ms, sequence },
@@ -158,7 +164,8 @@ impl Head {
             })?;
         }
         let mut lens = self.lens;
-        for table in self.tables() {
+        let newer = Part::NEWER.into_iter().filter(|_| version == NEWER_VERSION);
+        for table in self.tables().chain(newer) {
             lens[table.index()] = reader.word()?;
         }
         self.lens = lens;
@@ -261,7 +268,7 @@ impl Due {
                 journal_bytes: 0,
                 is_old: true,
             }),
-            VERSION => Some(Self {
+            VERSION | NEWER_VERSION => Some(Self {
                 deadline_ms: time(reader)?,
                 ids_ms: time(reader)?,
                 forgotten_ms: time(reader)?,

@@ -19,7 +19,9 @@ pub use text::Words;
 
 use crate::format::amount::Money;
 use crate::format::codec::Writer;
+use crate::format::date::Date;
 use crate::format::notes::Notes;
+pub use crate::format::route::Route;
 use holdfast_formats::parse_i64;
 
 /// What an entry records.
@@ -41,6 +43,12 @@ pub enum Change<'a> {
     Expire(Reservation<'a>),
     /// What was left of a hold was released by a capture of 0.
     Release(Reservation<'a>),
+    /// A route was granted, or has gained or lost FORCE.
+    Allow(Route<'a>),
+    /// A route was taken away.
+    Revoke(Route<'a>),
+    /// This day and all earlier ones were closed.
+    Seal(Date),
 }
 
 /// The terms of an account.
@@ -102,7 +110,7 @@ pub enum Basis<'a> {
 pub struct Payment<'a> {
     /// The caller's id.
     pub id: &'a [u8],
-    /// A capture has those of its hold, and a reversal the reference of its original.
+    /// A capture has those of its hold and its own date, and a reversal the reference of its original.
     pub notes: Notes<'a>,
     /// A capture has none.
     pub basis: Basis<'a>,
@@ -177,7 +185,9 @@ impl<'a> Change<'a> {
     #[must_use]
     pub const fn id(&self) -> Option<&'a [u8]> {
         match self {
-            Self::Open(..) | Self::Set(..) => None,
+            Self::Open(..) | Self::Set(..) | Self::Allow(_) | Self::Revoke(_) | Self::Seal(_) => {
+                None
+            }
             Self::Transfer(payment) | Self::Capture(payment, _) => Some(payment.id),
             Self::Hold(it, ..) | Self::Void(it) | Self::Expire(it) | Self::Release(it) => {
                 Some(it.id)

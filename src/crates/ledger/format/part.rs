@@ -24,6 +24,12 @@ pub enum Part {
     Generation(u8),
     /// A sorted set of the volumes. Release 0.7.0 does not have it.
     Volumes,
+    /// A hash of the routes. Its empty field stays when the last one goes.
+    Routes,
+    /// A sorted set of the entries of seals, by their days.
+    Seals,
+    /// A sorted set of the open holds by each of their accounts, once there are many.
+    Parties,
 }
 
 impl Part {
@@ -36,8 +42,11 @@ impl Part {
         Self::Ids,
     ];
 
+    /// The tables that need format level 10.
+    pub const NEWER: [Self; 3] = [Self::Routes, Self::Seals, Self::Parties];
+
     /// How many there may be.
-    pub const COUNT: usize = Self::TABLES.len() + GENERATIONS_MAX as usize + 2;
+    pub const COUNT: usize = Self::TABLES.len() + Self::NEWER.len() + GENERATIONS_MAX as usize + 2;
 
     /// A number below [`Self::COUNT`].
     #[inline]
@@ -51,7 +60,10 @@ impl Part {
             Self::Deadlines => 4,
             Self::Ids => 5,
             Self::Volumes => 6,
-            Self::Generation(number) => 7 + number as usize,
+            Self::Routes => 7,
+            Self::Seals => 8,
+            Self::Parties => 9,
+            Self::Generation(number) => 10 + number as usize,
         }
     }
 
@@ -59,7 +71,10 @@ impl Part {
     #[inline]
     #[must_use]
     pub const fn is_sorted_set(self) -> bool {
-        matches!(self, Self::Deadlines | Self::Volumes)
+        matches!(
+            self,
+            Self::Deadlines | Self::Volumes | Self::Seals | Self::Parties
+        )
     }
 
     /// Whether it is a table of the records of ids.
@@ -77,6 +92,7 @@ impl Part {
             .chain(Self::TABLES)
             .chain(generations)
             .chain([Self::Volumes])
+            .chain(Self::NEWER)
     }
 }
 
@@ -92,6 +108,9 @@ impl fmt::Display for Part {
             Self::Ids => "ids",
             Self::Generation(number) => return write!(formatter, "ids-{number}"),
             Self::Volumes => "volumes",
+            Self::Routes => "routes",
+            Self::Seals => "seals",
+            Self::Parties => "parties",
         })
     }
 }

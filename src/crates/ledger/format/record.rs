@@ -5,6 +5,7 @@ use holdfast_formats::rdb::StreamId;
 use crate::error::{LedgerError, Reason};
 use crate::format::amount::Amount;
 use crate::format::codec::{Reader, Writer};
+use crate::format::date::Date;
 use crate::format::order::Booking;
 
 /// A digest of a call's terms, which tells a repeat from another use of its id.
@@ -30,6 +31,7 @@ pub enum Record<'a> {
         entry: StreamId,
         amount: Amount,
         is_whole: bool,
+        date: Option<Date>,
         reversal: Option<StreamId>,
     },
     Released {
@@ -169,12 +171,14 @@ impl<'a> Record<'a> {
                 entry,
                 amount,
                 is_whole,
+                date,
                 ..
             } => {
-                hold.write(b'c', writer);
+                hold.write(if date.is_some() { b'C' } else { b'c' }, writer);
                 writer.entry(entry);
                 writer.signed(amount.0);
                 writer.number(is_whole);
+                date.inspect(|it| writer.number(it.number()));
             }
             Self::Released {
                 hold,
@@ -221,11 +225,15 @@ impl<'a> Record<'a> {
                 },
                 spelling: Some(reader.rest()).filter(|it| !it.is_empty()),
             }),
-            b'c' => Self::Captured {
+            kind @ (b'c' | b'C') => Self::Captured {
                 hold: accepted(reader)?,
                 entry: reader.entry()?,
                 amount: Amount::stored(reader.signed()?)?,
                 is_whole: reader.flag()?,
+                date: match kind {
+                    b'C' => Some(Date::of_number(reader.number()?)?),
+                    _ => None,
+                },
                 reversal: reader.entry(),
             },
             b'l' => Self::Released {

@@ -42,7 +42,19 @@ pub fn words_of_fact(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
             }
         }
         Fact::Book(booking, _) => add_booking(&booking, &mut add),
-        Fact::Capture(id, amount) => add(&[b"CAPTURE", id, &text_of(amount)]),
+        Fact::Capture(id, amount, date) => {
+            add(&[b"CAPTURE", id, &text_of(amount)]);
+            date.inspect(|it| add(&[b"DATE", it.to_string().as_bytes()]));
+        }
+        Fact::Allow(route) => {
+            add(&[b"ALLOW", route.user, route.from, route.to]);
+            if route.is_forcing {
+                add(&[b"FORCE"]);
+            }
+        }
+        Fact::Revoke(route) => add(&[b"REVOKE", route.user, route.from, route.to]),
+        Fact::Seal(day) => add(&[b"SEAL", day.to_string().as_bytes()]),
+        Fact::IndexHolds => add(&[b"INDEX-HOLDS"]),
         Fact::Release(id, Ending::Expired) => add(&[b"EXPIRE", id]),
         Fact::Release(id, Ending::Voided) => add(&[b"VOID", id]),
         Fact::Release(id, _) => add(&[b"CAPTURE", id, b"0"]),

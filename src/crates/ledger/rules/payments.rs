@@ -12,13 +12,15 @@ use crate::books::entries::AllEntries;
 use crate::books::lookup;
 use crate::error::{LedgerError, Reason};
 use crate::format::amount::Amount;
+use crate::format::date::Date;
 use crate::format::fact::{Derived, Fact};
 use crate::format::id::Id;
 use crate::format::journal::Change;
+use crate::format::notes::Notes;
 use crate::format::order::{Booking, Kind, Order};
 use crate::format::record::{Call, Ending, OpenHold, Record};
 use crate::format::spelling;
-use crate::rules::reversals;
+use crate::rules::{controls, reversals};
 
 /// The latest deadline, which is exact as a score.
 const DEADLINE_MS_MAX: i64 = 1 << 48;
@@ -120,6 +122,9 @@ fn check_new(books: &Books<'_>, booking: &Booking<'_>) -> Result<(), LedgerError
     if booking.notes.memo.len() > books.limits().memo_bytes_max {
         return Err(LedgerError::Exceeds("memo", "memo-bytes"));
     }
+    // The legs of a reversal are checked once they are known.
+    let legs = booking.orders.iter().map(|it| (it.from, it.to));
+    controls::check(books, legs, &booking.notes)?;
     books.check_memory()
 }
 
@@ -150,14 +155,19 @@ pub fn capture(
     update: &mut Update,
     id: &[u8],
     wanted: Option<Amount>,
+    date: Option<Date>,
 ) -> Result<StreamId, LedgerError> {
     books.check_exists()?;
     let refused = |reason, leg| Err(LedgerError::Refused(reason, leg));
-    let repeat = |entry, amount, is_whole| match wanted.map_or(is_whole, |it| it == amount) {
-        true => Ok(entry),
-        false => Err(LedgerError::Conflict(
-            "the hold was captured with another amount",
-        )),
+    let date = date.filter(|_| wanted != Some(Amount::ZERO));
+    let repeat = |entry, amount, is_whole, dated| {
+        if !wanted.map_or(is_whole, |it| it == amount) {
+            return Err(LedgerError::Conflict(
+                "the hold was captured with another amount",
+            ));
+        }
+        let conflict = LedgerError::Conflict("the hold was captured with another date");
+        (date == dated).then_some(entry).ok_or(conflict)
     };
     let ended = |entry, ending: Ending| match wanted {
         Some(Amount::ZERO) => Ok(entry),
@@ -172,9 +182,14 @@ pub fn capture(
             ended(update.entry, Ending::Expired)
         }
         Some(Record::Held(hold)) => {
+            let notes = Notes {
+                date,
+                ..Notes::default()
+            };
+            controls::check(books, [(hold.from, hold.to)], &notes)?;
             let fact = match wanted.unwrap_or(hold.amount) {
                 Amount::ZERO => Fact::Release(id, Ending::Released),
-                amount => Fact::Capture(id, amount),
+                amount => Fact::Capture(id, amount, date),
             };
             booking::book(books, update, &fact).map(|()| update.entry)
         }
@@ -182,13 +197,14 @@ pub fn capture(
             entry,
             amount,
             is_whole,
+            date,
             ..
-        }) => repeat(entry, amount, is_whole),
+        }) => repeat(entry, amount, is_whole, date),
         Some(Record::Released {
             entry,
             ending: Ending::Released,
             ..
-        }) => repeat(entry, Amount::ZERO, false),
+        }) => repeat(entry, Amount::ZERO, false, None),
         Some(Record::Released { entry, ending, .. }) => ended(entry, ending),
         Some(Record::Refused { reason, leg, .. }) => refused(reason, leg),
         Some(Record::Voided) => refused(Reason::Voided, 0),
@@ -207,6 +223,9 @@ pub fn void(books: &Books<'_>, update: &mut Update, id: &[u8]) -> Result<(), Led
             booking::book(books, update, &Fact::Refuse(id, Record::Voided))
         }
         Some(Record::Held(hold)) if hold.last_payment.is_none() => {
+            if !is_due(books, &hold) {
+                controls::check(books, [(hold.from, hold.to)], &Notes::default())?;
+            }
             release(books, update, id, &hold)
         }
         Some(Record::Booked(..) | Record::Captured { .. }) => {

@@ -1,10 +1,13 @@
-//! What a restored ledger takes over from the one that it replaces, so that no id gets a second outcome.
+//! What a restored ledger takes over from the one that it replaces, so that no id gets a second outcome and no user an old route.
+
+use std::collections::BTreeSet;
 
 use uuid::Uuid;
 
 use crate::booking;
 use crate::booking::update::Update;
 use crate::books::Books;
+use crate::books::routes::Routes;
 use crate::error::LedgerError;
 use crate::format::codec::Reader;
 use crate::format::fact::Fact;
@@ -12,6 +15,7 @@ use crate::format::generations::Times;
 use crate::format::head::Head;
 use crate::format::part::Part;
 use crate::format::record::Record;
+use crate::format::route::Route;
 use crate::format::{id, spelling};
 
 /// The ranges of ids that only the replaced ledger has forgotten, if that has a head.
@@ -26,6 +30,31 @@ pub fn forgotten_since(restored: &Books<'_>, replaced_head: &[u8]) -> Vec<Times>
 /// Notes one of them.
 pub fn forget(books: &Books<'_>, update: &mut Update, times: Times) -> Result<(), LedgerError> {
     booking::book(books, update, &Fact::Forget(times, None))
+}
+
+/// What must be revoked, and what must then be allowed, so that the restored books have the `present` routes.
+pub fn route_changes<'r>(restored: &'r Routes, present: &'r Routes) -> [Vec<Route<'r>>; 2] {
+    let [then, now] = [restored, present].map(|it| BTreeSet::from_iter(it.iter()));
+    [&then - &now, &now - &then].map(Vec::from_iter)
+}
+
+/// Grants a route, whatever the limits say.
+pub fn allow(books: &Books<'_>, update: &mut Update, route: Route<'_>) -> Result<(), LedgerError> {
+    booking::book(books, update, &Fact::Allow(route))
+}
+
+/// Makes routes bind users, even if the books have never had one.
+pub fn require_routes(books: &Books<'_>, update: &mut Update) -> Result<(), LedgerError> {
+    let any = Route {
+        user: b"*",
+        from: b"*",
+        to: b"*",
+        is_forcing: false,
+    };
+    match books.has_routes() {
+        true => Ok(()),
+        false => booking::book(books, update, &Fact::Revoke(any)),
+    }
 }
 
 /// Whether the restored books lack an id, or still have it as a hold although that has ended.

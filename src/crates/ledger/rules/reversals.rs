@@ -11,10 +11,11 @@ use crate::error::{LedgerError, Reason};
 use crate::format::amount::{Amount, Money};
 use crate::format::fact::Derived;
 use crate::format::id::Id;
-use crate::format::journal::{Basis, Payment};
+use crate::format::journal::{Basis, Leg, Payment};
 use crate::format::notes::Notes;
 use crate::format::order::{Booking, Kind, Order, Orders};
 use crate::format::record::{Call, Record};
+use crate::rules::controls;
 
 /// Books a reversal whose id is new. It may be refused.
 pub(crate) fn accept(
@@ -26,6 +27,17 @@ pub(crate) fn accept(
 ) -> Result<(), LedgerError> {
     let entries = entries_of(books, original)?;
     let accept = |payment: &Payment<'_>| {
+        let goes_back = |at: usize, leg: &Leg<'_>| match amounts.get(at) {
+            Some(&amount) => amount != Amount::ZERO,
+            None => entries.reversed.get(at) != Some(&leg.amount),
+        };
+        let legs = payment
+            .legs
+            .iter()
+            .enumerate()
+            .filter(|it| goes_back(it.0, it.1));
+        let legs = legs.map(|(_, leg)| (leg.to.account, leg.from.account));
+        controls::check(books, legs, &booking.notes)?;
         let (orders, reversed) = legs_of(payment, &entries.reversed, amounts)?;
         let whole = Booking {
             id: booking.id,

@@ -33,6 +33,9 @@ pub(crate) fn before(books: &Books<'_>, update: &Update) -> Option<Fact<'static>
     if books.head.is_old() {
         return update.head.is_old().then_some(Fact::Convert);
     }
+    if books.lacks_index_of_holds() {
+        return Some(Fact::IndexHolds);
+    }
     let steps = books.new_steps();
     steps
         .first()

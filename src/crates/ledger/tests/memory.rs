@@ -140,6 +140,7 @@ impl Source for &Memory {
             },
             limits: &self.limits,
             is_out_of_memory: false,
+            needs_routes: false,
             evicts_any_key: false,
             recall: &self.recall,
             unwritten: &self.unwritten,
@@ -152,6 +153,10 @@ impl Source for &Memory {
 
     fn clock_steps(&self, _: i64) -> Vec<ClockStep> {
         Vec::new()
+    }
+
+    fn matches(&self, pattern: &[u8], name: &[u8]) -> bool {
+        pattern == name
     }
 }
 

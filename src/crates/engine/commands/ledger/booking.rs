@@ -75,9 +75,7 @@ fn options<'a>(
         match (known[at], &mut kind) {
             ("MEMO", _) => notes.memo = args.next()?,
             ("REF", _) => notes.reference = args.next()?,
-            ("DATE", _) => {
-                notes.date = Some(Date::parse(args.next()?).ok_or(LedgerError::InvalidDate)?);
-            }
+            ("DATE", _) => notes.date = Some(date(args)?),
             ("FORCE", _) => notes.is_forced = true,
             ("AGAINST", _) => kind = Kind::Against(args.next()?),
             ("AMOUNTS", Kind::Reverse(_, wanted)) => *wanted = amounts(args)?,
@@ -118,6 +116,10 @@ fn order<'a>(args: &mut Args<'a>) -> Result<Order<'a>, CommandError> {
         _ if from == to => Err(LedgerError::SameAccount.into()),
         _ => Ok(Order { from, to, amount }),
     }
+}
+
+pub(super) fn date(args: &mut Args<'_>) -> Result<Date, CommandError> {
+    Ok(Date::parse(args.next()?).ok_or(LedgerError::InvalidDate)?)
 }
 
 pub(super) fn amount_or_zero(text: &[u8]) -> Result<Amount, LedgerError> {

@@ -151,7 +151,11 @@ fn add_entries(
                 }
             }
             Change::Hold(hold, notes, _) => {
-                add_notes(fields, notes);
+                let date = match *record {
+                    Record::Captured { date, .. } => date,
+                    _ => None,
+                };
+                add_notes(fields, &Notes { date, ..*notes });
                 if let Record::Released { .. } = record {
                     fields.add_leg(hold.from, hold.to, hold.amount);
                 }

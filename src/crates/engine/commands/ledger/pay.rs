@@ -3,7 +3,7 @@
 use holdfast_ledger::rules::payments;
 use holdfast_resp::Reply;
 
-use super::booking::{Parse, amount_or_zero, parse_hold, parse_reversal, parse_transfer};
+use super::booking::{Parse, amount_or_zero, date, parse_hold, parse_reversal, parse_transfer};
 use super::terms::{AMOUNT, ID, LEDGER};
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
@@ -100,7 +100,7 @@ pub(super) const CAPTURE: Command<Handler> =
             "0.7.0",
             "O(log N) with N holds that expire",
             "Pays a hold or a part of it, and releases the rest.",
-            &[LEDGER, ID, AMOUNT.optional()],
+            &[LEDGER, ID, AMOUNT.optional(), DATE],
         );
 
 pub(super) const VOID: Command<Handler> = Command::write("ledger.void", Group::Module, void)
@@ -133,10 +133,16 @@ fn capture(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (name, id) = (args.next()?, args.next()?);
-    let wanted = args.next().ok().map(amount_or_zero).transpose()?;
+    let has_amount = args.remaining() % 2 == 1;
+    let wanted = has_amount.then(|| args.next()).transpose()?;
+    let wanted = wanted.map(amount_or_zero).transpose()?;
+    let day = args.accept("DATE").then(|| date(args)).transpose()?;
     args.finish()?;
+    if day.is_some() {
+        context.keyspace.require_level_ten("dates of captures")?;
+    }
     let entry = store::run(context, name, |books, update| {
-        payments::capture(books, update, id, wanted)
+        payments::capture(books, update, id, wanted, day)
     });
     refusals::note(context, (name, id), None, &entry);
     ids::write(reply, entry?);

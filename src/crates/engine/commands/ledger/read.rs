@@ -2,7 +2,7 @@
 
 use holdfast_ledger::journal::UNLIMITED;
 use holdfast_ledger::statement::{self, Cursor, Query};
-use holdfast_ledger::{Books, LedgerError, Listing};
+use holdfast_ledger::{Books, LedgerError, Listing, time_of};
 use holdfast_resp::Reply;
 
 use super::terms::{self, LEDGER};
@@ -18,7 +18,7 @@ use crate::ledger::store;
 use crate::number::parse_i64;
 
 const LINES_COUNT_DEFAULT: usize = 100;
-/// LEDGER.SCAN takes any higher COUNT for this one.
+/// LEDGER.SCAN and LEDGER.HOLDS take any higher COUNT for this one.
 const NAMES_COUNT_MAX: usize = 10_000;
 /// How long BALANCE AT waits for its moment.
 pub const WAIT_MS_MAX: i64 = 1000;
@@ -86,6 +86,20 @@ pub(super) const SCAN: Command<Handler> = Command::read("ledger.scan", Group::Mo
                 ],
             ),
             COUNT,
+        ],
+    );
+
+pub(super) const HOLDS: Command<Handler> = Command::read("ledger.holds", Group::Module, holds)
+    .arity(AtLeast(3))
+    .doc(
+        "0.9.0",
+        "O(M log N) with N open holds and M ids returned",
+        "Returns a page of the open holds that name an account.",
+        &[
+            LEDGER,
+            terms::ACCOUNT,
+            COUNT,
+            Argument::string("cursor").token("CURSOR").optional(),
         ],
     );
 
@@ -188,14 +202,51 @@ fn statement(
     }
     reply.array(lines.len());
     for line in lines {
-        reply.map(6);
+        reply.map(9);
         field(reply, "entry", &line.entry.text());
         field(reply, "id", &line.id);
         field(reply, "other", &line.other);
         field(reply, "amount", &line.amount.text());
         field(reply, "balance", &line.balance.text());
         field(reply, "memo", &line.memo);
+        reply.bulk(b"time");
+        reply.integer(time_of(line.entry).cast_signed());
+        field(
+            reply,
+            "date",
+            line.date.map_or_default(|it| it.to_string()).as_bytes(),
+        );
+        field(reply, "ref", &line.reference);
     }
+    Ok(())
+}
+
+fn holds(
+    context: &ReadContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let (name, account) = (args.next()?, args.next()?);
+    let (mut wanted_count, mut cursor) = (LINES_COUNT_DEFAULT, Vec::new());
+    while !args.is_done() {
+        if args.accept("COUNT") {
+            wanted_count = count(args)?.min(NAMES_COUNT_MAX);
+        } else if args.accept("CURSOR") {
+            cursor = match args.next()? {
+                b"0" => Vec::new(),
+                text => hex::decode(text).map_err(|_| LedgerError::InvalidCursor)?,
+            };
+        } else {
+            return Err(CommandError::Syntax);
+        }
+    }
+    let (next, ids) = store::read(context, name, |books| {
+        books.holds_of(account, &cursor, wanted_count)
+    })?;
+    reply.array(2);
+    reply.bulk(next.map(hex::encode).as_deref().unwrap_or("0").as_bytes());
+    reply.array(ids.len());
+    ids.iter().for_each(|id| reply.bulk(id));
     Ok(())
 }
 

@@ -1,9 +1,11 @@
 //! The rules of the ledger. The harness also replays each call's effects on a replica.
 
 mod clocks;
+mod controls;
 mod damage;
 mod guard;
 mod history;
+mod holds;
 mod old_data;
 mod parcels;
 mod reversals;

@@ -9,7 +9,7 @@ use crate::command::{Argument, Command, Group};
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::ledger::whole;
+use crate::ledger::whole::{self, Undone};
 
 /// What a reply needs for an id beside its text.
 const FRAMING_BYTES: usize = 16;
@@ -46,20 +46,22 @@ fn delete(
     Ok(())
 }
 
-/// Replies with the number of voided ids, and with as many of them as a reply may hold.
+/// Replies with the number of voided ids, with as many of them as a reply may hold, and with the days of the undone seals.
 fn restore(
     context: &mut WriteContext<'_>,
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let voided = whole::restore(context, args.next()?, args.next()?)?;
+    let Undone { voided, seals } = whole::restore(context, args.next()?, args.next()?)?;
     let mut bytes = 0;
     let listed = voided.iter().take_while(|id| {
         bytes += id.len() + FRAMING_BYTES;
         bytes < context.keyspace.output_bytes_max / 2
     });
-    reply.array(2);
+    reply.array(3);
     reply.integer(voided.len() as i64);
     reply.array_of(|reply| listed.inspect(|id| reply.bulk(id)).count());
+    reply.array(seals.len());
+    seals.iter().for_each(|day| reply.bulk_display(day));
     Ok(())
 }

@@ -52,7 +52,7 @@ const JSON: &str = "JSON.GET J jp|JSON.GET J $.n $.a $.s|JSON.MGET J J jp|JSON.R
     JSON.TYPE J jp|JSON.OBJKEYS J jp|JSON.OBJLEN J jp|JSON.ARRLEN J jp|JSON.STRLEN J jp|\
     JSON.ARRINDEX J jp 1|FT._LIST|FT.INFO documents|FT.SEARCH documents *";
 const LEDGER: &str = "LEDGER.GET books p|LEDGER.FIND books q|LEDGER.ENTRIES books z|\
-    LEDGER.BALANCE books d AT z|LEDGER.ACCOUNT books d|\
+    LEDGER.BALANCE books d AT z|LEDGER.ACCOUNT books d|LEDGER.HOLDS books d COUNT 2|LEDGER.ROUTES books|\
     LEDGER.STATEMENT books d TO z COUNT 3|LEDGER.SCAN books 0 HOLDS|LEDGER.SCAN books 0 ACCOUNTS";
 const SEARCH: &str = "FT.SEARCH hashes * LIMIT 1 3|FT.SEARCH hashes w* WITHSCORES|\
     FT.SEARCH hashes * SORTBY n|FT.INFO hashes|FT.TAGVALS hashes n|\

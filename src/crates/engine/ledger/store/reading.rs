@@ -10,6 +10,7 @@ use crate::context::ReadContext;
 use crate::keyspace::{DatabaseIndex, Entry, EvictionPolicy, Keyspace};
 use crate::ledger::values::text_of;
 use crate::level::FormatLevel;
+use crate::pattern;
 use crate::value::{Collection as _, ValueRef};
 use crate::values::stream::StreamValue;
 
@@ -91,6 +92,7 @@ impl Source for Reading<'_> {
             },
             limits: &keyspace.options.ledger,
             is_out_of_memory: keyspace.ledger_sender.is_out_of_memory,
+            needs_routes: keyspace.ledger_sender.needs_routes,
             evicts_any_key: policy != EvictionPolicy::NoEviction && !policy.is_volatile(),
             recall: &keyspace.ledger_recall,
             unwritten: &keyspace.volumes,
@@ -118,6 +120,10 @@ impl Source for Reading<'_> {
             .filter(|it| it.log_ms >= from_log_ms)
             .map(step_of)
             .collect()
+    }
+
+    fn matches(&self, pattern: &[u8], name: &[u8]) -> bool {
+        pattern::matches(pattern, name)
     }
 }
 

@@ -11,11 +11,13 @@ use crate::format::notes::Notes;
 use crate::format::occasion::Occasion;
 use crate::format::order::{Booking, Kind};
 use crate::format::record::{Ending, Record};
+use crate::format::route::Route;
 use crate::format::spelling::UuidText;
 
-const RECORDINGS: [&str; 1] = [include_str!(
-    "../../../../../tests/fixtures/release-0.8.0/facts.txt"
-)];
+const RECORDINGS: [&str; 2] = [
+    include_str!("../../../../../tests/fixtures/release-0.8.0/facts.txt"),
+    include_str!("../../../../../tests/fixtures/facts-level-10.txt"),
+];
 
 /// Each pattern matches one of the values, and those after `never` match none. Together they must
 /// be exhaustive.
@@ -56,7 +58,8 @@ fn every_kind_of_fact_is_recorded() {
             Fact::Book(_, Derived { deadline: Some((log_ms, shown_ms)), .. }) if log_ms != shown_ms,
             Fact::Book(_, Derived { reversed, .. }) if reversed.len() > 1,
             Fact::Book(booking, _) if booking.orders.len() > 1,
-            Fact::Capture(_, _),
+            Fact::Capture(_, _, None),
+            Fact::Capture(_, _, Some(_)),
             Fact::Release(_, Ending::Voided),
             Fact::Release(_, Ending::Expired),
             Fact::Release(_, Ending::Released),
@@ -72,6 +75,11 @@ fn every_kind_of_fact_is_recorded() {
             Fact::Close(_, _),
             Fact::Prepend(_, 0),
             Fact::Prepend(_, 1..),
+            Fact::Allow(Route { user: _, from: _, to: _, is_forcing: false }),
+            Fact::Allow(Route { is_forcing: true, .. }),
+            Fact::Revoke(_),
+            Fact::Seal(_),
+            Fact::IndexHolds,
         ] never Fact::Release(_, Ending::UsedUp) | Fact::Refuse(
             _,
             Record::Booked(..) | Record::Held(_) | Record::Captured { .. } | Record::Released { .. }

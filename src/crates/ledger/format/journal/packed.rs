@@ -8,8 +8,10 @@ use twox_hash::XxHash3_64;
 
 use super::{Basis, Change, Leg, Lifetime, Links, Payment, Reservation, Side, Standing, Terms};
 use crate::format::codec::{Reader, Writer};
+use crate::format::date::Date;
 use crate::format::id::{self, Id};
 use crate::format::notes::Notes;
+use crate::format::route::Route;
 use crate::format::spelling::UuidText;
 
 /// The name of the one field of a packed entry.
@@ -131,7 +133,18 @@ impl Packer<'_> {
             Change::Void(reservation) => self.reservation(b'v', reservation, None),
             Change::Expire(reservation) => self.reservation(b'e', reservation, None),
             Change::Release(reservation) => self.reservation(b'r', reservation, None),
+            Change::Allow(route) => self.route(b'a', route),
+            Change::Revoke(route) => self.route(b'x', route),
+            Change::Seal(day) => {
+                self.writer.number(b'd');
+                self.writer.number(day.number());
+            }
         }
+    }
+
+    fn route(&mut self, kind: u8, route: &Route<'_>) {
+        self.writer.number(kind);
+        route.write(self.writer);
     }
 
     fn terms(&mut self, kind: u8, terms: &Terms<'_>, last: u8) {
@@ -219,6 +232,9 @@ impl<'a> Unpacker<'_, 'a> {
                     Standing::of_number(self.reader.number()?),
                 ));
             }
+            b'a' => return Route::read(self.reader).map(Change::Allow),
+            b'x' => return Route::read(self.reader).map(Change::Revoke),
+            b'd' => return Date::of_number(self.reader.number()?).map(Change::Seal),
             _ => {}
         }
         let id = self.reader.id(room)?;

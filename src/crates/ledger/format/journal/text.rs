@@ -13,6 +13,7 @@ use super::{
 use crate::format::amount::Money;
 use crate::format::date::Date;
 use crate::format::notes::Notes;
+use crate::format::route::Route;
 use holdfast_formats::{DecimalBuffer, parse_i64};
 
 /// The fields of a leg. From the second leg on, `.2` and so on follows each name.
@@ -48,6 +49,9 @@ impl<'a> Change<'a> {
             b"void" => Self::Void(source.reservation()?),
             b"expire" => Self::Expire(source.reservation()?),
             b"release" => Self::Release(source.reservation()?),
+            b"allow" => Self::Allow(source.route()?),
+            b"revoke" => Self::Revoke(source.route()?),
+            b"seal" => Self::Seal(Date::parse(source.take("date")?)?),
             _ => return None,
         };
         source.take("user");
@@ -127,6 +131,12 @@ impl Words {
             Change::Void(reservation) => words.reservation("void", reservation),
             Change::Expire(reservation) => words.reservation("expire", reservation),
             Change::Release(reservation) => words.reservation("release", reservation),
+            Change::Allow(route) => words.route("allow", route),
+            Change::Revoke(route) => words.route("revoke", route),
+            Change::Seal(day) => {
+                words.field("kind", b"seal");
+                words.optional("date", Some(day));
+            }
         }
         words
     }
@@ -209,6 +219,14 @@ impl Words {
         self.field("asset", terms.asset);
         let overdraft = terms.overdraft.map(Money::text);
         self.field("overdraft", overdraft.as_deref().unwrap_or(UNLIMITED));
+    }
+
+    fn route(&mut self, kind: &str, route: &Route<'_>) {
+        self.field("kind", kind.as_bytes());
+        self.field("grantee", route.user);
+        self.field("from", route.from);
+        self.field("to", route.to);
+        self.field("force", if route.is_forcing { b"yes" } else { b"no" });
     }
 
     fn payment(&mut self, kind: &str, payment: &Payment<'_>, entry: StreamId) {
@@ -294,6 +312,15 @@ impl<'a> Source<'a> {
         Some(Standing {
             is_frozen: self.take("frozen")? == b"yes",
             is_closed: self.take("closed").is_some(),
+        })
+    }
+
+    fn route(&mut self) -> Option<Route<'a>> {
+        Some(Route {
+            user: self.take("grantee")?,
+            from: self.take("from")?,
+            to: self.take("to")?,
+            is_forcing: self.take("force")? == b"yes",
         })
     }
 

@@ -70,7 +70,7 @@ impl Books {
         (self.entry, self.entries_count) = (entry, self.entries_count + 1);
         fault.inspect(|it| self.note(it));
         match change {
-            None => {}
+            None | Some(Change::Allow(_) | Change::Revoke(_) | Change::Seal(_)) => {}
             Some(Change::Open(terms, decimals)) => self.open(terms, *decimals),
             Some(Change::Set(terms, standing)) => self.set(terms, *standing),
             Some(Change::Transfer(payment)) => self.transfer(payment),

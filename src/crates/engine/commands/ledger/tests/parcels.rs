@@ -228,20 +228,3 @@ fn a_payment_shows_its_notes_and_is_found_by_its_reference() {
         ),
     ]);
 }
-
-#[test]
-fn only_the_option_force_needs_the_right_to_set() {
-    for (line, needs_it) in [
-        ("ledger.transfer w a ann bob 1 force", true),
-        ("LEDGER.REVERSE w r a MEMO x FORCE", true),
-        ("LEDGER.TRANSFER w FORCE FORCE bob 1 MEMO FORCE", false),
-        ("LEDGER.REVERSE w r FORCE", false),
-    ] {
-        let words = Vec::from_iter(line.split(' ').map(str::as_bytes));
-        assert_eq!(
-            crate::commands::ledger::needs_set_right(&words),
-            needs_it,
-            "{line}"
-        );
-    }
-}

@@ -9,7 +9,7 @@ use crate::context::Caller;
 use crate::ledger;
 
 /// Stages the ledger as it is now.
-fn stage(harness: &mut Harness) {
+pub(super) fn stage(harness: &mut Harness) {
     for key in ledger::keys_of(b"w").unwrap() {
         let staged = ledger::staged_key(b"w", b"then:", &key).unwrap();
         harness.run_words(&[b"COPY", &key, &staged]);
