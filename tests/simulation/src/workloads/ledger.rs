@@ -2,25 +2,28 @@
 //!
 //! A client resends its call blindly after any error, and some give up while their call is still on its way. Copies of old
 //! calls arrive much later. The clients also try to damage the ledger with plain commands. From format level 10 on, they spell
-//! their ids and references in any way. `calls` draws the payments, `blocks` sends several calls together, and `books` judges the
+//! their ids and references in any way. `calls` has the payments, `controls` the routes and seals, and `drawing` chooses among them.
+//! `blocks` sends several calls together, and `books` judges the
 //! journal and the replies.
 
 mod blocks;
 mod books;
 mod calls;
+mod controls;
+mod drawing;
 
 use super::nesting::{Layer, Nesting};
 use super::{Scene, Workload};
 use crate::chance::Chance;
 use crate::clients::{Console, PATIENCE_MS, Reply};
-use crate::machine::{EPOCH_MS, Machines};
+use crate::machine::Machines;
 use crate::oracle::{Excuse, LEDGER};
 use crate::plan::{Action, NodeAction, Plan};
 use crate::rules::{Rule, Violation};
 use crate::trace::Trace;
 use blocks::Block;
 use books::{Books, Sending, Timing};
-use calls::{ACCOUNTS, Call, List, MISUSES, Payment, REFERENCES_COUNT, Setting, any_account};
+use calls::{ACCOUNTS, Call};
 
 /// The option for the memory of ids, and its default.
 const ID_SECONDS: (&str, u64) = ("holdfast-ledger-id-seconds", 604_800);
@@ -32,12 +35,12 @@ const OPEN_COUNT_MAX: usize = 12;
 const DELAY_MS_MAX: u64 = 500;
 /// How long an impatient client waits for its reply, at most.
 const IMPATIENCE_MS_MAX: u64 = 20;
-/// How far the moment of a past balance lies before or after its call, at most.
-const MOMENT_MS_MAX: u64 = 200;
 /// A multiple of the number of spellings of each kind of id.
 const SPELLINGS_COUNT: u64 = 840;
 /// The share of transactions and scripts with several calls.
 const BLOCK_PERCENT: u64 = 12;
+/// The share of payments that a user sends whom routes bind.
+const TELLER_PERCENT: u64 = 30;
 /// How often a client asks for the page after one that it has read.
 const NEXT_PAGE_PERCENT: u64 = 65;
 /// What a transaction may do beside a call, so that it must be all or nothing. `%` is a unique value.
@@ -94,87 +97,6 @@ impl Ledger {
         }
     }
 
-    fn draw(&mut self, now_ms: u64) {
-        let accounts = (0..ACCOUNTS.len()).map(Call::Open);
-        let missing = Vec::from_iter(accounts.filter(|it| !self.books.has_entry(*it)));
-        match !missing.is_empty() && self.chance.percent(70) {
-            true => self.due.extend(missing.into_iter().map(|it| (now_ms, it))),
-            false => self.draw_call(now_ms),
-        }
-    }
-
-    fn draw_call(&mut self, now_ms: u64) {
-        let calls = match self.chance.below(100) {
-            0..44 => return self.draw_payment(now_ms),
-            44..50 => {
-                let (account, setting) = Setting::draw(&mut self.chance);
-                vec![Call::Set(account, setting)]
-            }
-            50..62 => vec![self.draw_question(now_ms)],
-            62..75 => Vec::from_iter(self.chance.one_of(&self.answered)),
-            75..80 => vec![Call::Misuse(
-                self.chance.below(MISUSES.len() as u64) as usize
-            )],
-            80..88 if self.books.timing.has_true_clocks => {
-                let ms =
-                    (now_ms + self.chance.below(2 * MOMENT_MS_MAX)).saturating_sub(MOMENT_MS_MAX);
-                let account = any_account(&mut self.chance);
-                vec![Call::BalanceAt(account, EPOCH_MS + ms.cast_signed())]
-            }
-            80..94 => vec![Call::Balance(any_account(&mut self.chance))],
-            _ => vec![Call::Account(any_account(&mut self.chance))],
-        };
-        self.due.extend(calls.into_iter().map(|it| (now_ms, it)));
-    }
-
-    /// A read that may need entries of any age.
-    fn draw_question(&mut self, now_ms: u64) -> Call {
-        let (account, count) = (
-            any_account(&mut self.chance),
-            self.books.payments.len() as u64,
-        );
-        let reference = self.chance.below(REFERENCES_COUNT);
-        let [from_ms, to_ms] =
-            [(); 2].map(|()| EPOCH_MS + self.chance.below(now_ms + 1).cast_signed());
-        match self.chance.below(9) {
-            0 if count > 0 => Call::Get(self.chance.below(count) as usize),
-            1 if self.books.timing.has_true_clocks => Call::BalanceAt(account, to_ms),
-            2 if self.books.timing.has_true_clocks => {
-                Call::Period(account, from_ms.min(to_ms), from_ms.max(to_ms))
-            }
-            3 => Call::Find(reference),
-            4 => Call::Page(List::Find(reference), None),
-            5 => Call::Page(List::Statement(account), None),
-            6 => self
-                .chance
-                .any(&[Call::ScanAccounts, Call::ScanHolds, Call::ScanHolds]),
-            _ => Call::Statement(account),
-        }
-    }
-
-    /// Its calls are independent, so a CAPTURE or a VOID may overtake the others.
-    fn draw_payment(&mut self, now_ms: u64) {
-        let number = self.books.payments.len();
-        let mut payment = Payment::draw(number, now_ms, &mut self.chance);
-        if self.chance.percent(60) {
-            payment.extend(&self.books.payments, &mut self.chance);
-        }
-        let [captures, voids] = payment.hold.map_or([0, 15], |_| [65, 30]);
-        self.books.payments.push(payment);
-        match self.chance.percent(15) {
-            true => self.send_later(Call::Pay(number), now_ms),
-            false => self.due.push((now_ms, Call::Pay(number))),
-        }
-        for (call, percent) in [
-            (Call::Capture(number), captures),
-            (Call::Void(number), voids),
-        ] {
-            if self.chance.percent(percent) {
-                self.send_later(call, now_ms);
-            }
-        }
-    }
-
     fn send_later(&mut self, call: Call, now_ms: u64) {
         let delay_ms = self.chance.between(1, DELAY_MS_MAX);
         self.due.push((now_ms + delay_ms, call));
@@ -228,8 +150,13 @@ impl Ledger {
         if !nesting.is_doomed() {
             self.books.permit(call);
         }
+        let mut sending = self.books.sending(call, is_current);
+        sending.is_by_teller = call.payment().is_some() && self.chance.percent(TELLER_PERCENT);
+        if sending.is_by_teller {
+            lines.splice(..0, controls::LOGIN.map(str::to_owned));
+        }
         Some(Attempt {
-            sending: self.books.sending(call, is_current),
+            sending,
             command,
             nesting,
             companion,

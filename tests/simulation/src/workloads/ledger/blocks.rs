@@ -18,13 +18,14 @@ use crate::workloads::nesting::{Layer, Nesting, once_line};
 /// How often a call is sent again by itself after a rollback.
 const RESEND_PERCENT: u64 = 40;
 /// The errors that a call may get from the state which the calls before it have left.
-const CAUSES: [&str; 7] = [
+const CAUSES: [&str; 8] = [
     "ERR",
     "CONFLICT",
     "NOLEDGER",
     "NOACCOUNT",
     "NOHOLD",
     "NOPAYMENT",
+    "SEALED",
     "TOOOLD",
 ];
 

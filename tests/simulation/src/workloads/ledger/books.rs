@@ -4,6 +4,7 @@
 //! and each reply must agree with the books when it arrives. Every posting stays within one asset, so the balances that
 //! the books accept add up to 0.
 
+mod controls;
 mod postings;
 mod reads;
 mod sendings;
@@ -14,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::calls::{ACCOUNTS, Basis, Call, Leg, List, MISUSES, Payment, spellings_of_reference};
 use crate::clients::Reply;
+use controls::Controls;
 use postings::{Account, Funds, Posting, Sums};
 pub(super) use sendings::Sending;
 use states::Fields;
@@ -36,13 +38,15 @@ pub(super) struct Books {
     sums: Vec<Sums>,
     /// The open holds, likewise.
     holds: Vec<BTreeSet<usize>>,
+    /// The routes and seals, likewise.
+    controls: Vec<Controls>,
     /// The position at which each call was first sent. Even a rollback may have recorded its refusal.
     tried: BTreeMap<Call, usize>,
     /// How often each was sent in a way that may take effect, and was not rolled back.
     sent: BTreeMap<Call, usize>,
     /// How often each may have been refused because of calls that were rolled back.
     doubts: BTreeMap<Call, usize>,
-    /// How many entries each LEDGER.SET has made.
+    /// How many entries each call without an id has made.
     settings_counts: BTreeMap<Call, usize>,
     /// Each cursor that a page has given, and how many items are older than that page.
     pub(super) cursors: Vec<(String, usize)>,
@@ -76,6 +80,7 @@ impl Books {
             sums: vec![Sums::default()],
             tried: BTreeMap::new(),
             holds: vec![BTreeSet::new()],
+            controls: vec![Controls::default()],
             sent: BTreeMap::new(),
             doubts: BTreeMap::new(),
             settings_counts: BTreeMap::new(),
@@ -126,10 +131,14 @@ impl Books {
             let call = self.call_of(entry);
             let sums = match field(entry, "kind") {
                 Some("set") => self.after_setting(entry),
+                _ if controls::control_of(entry).is_some() => Ok(self.sums[self.entries.len()]),
                 _ => self.enter(call, entry),
             };
-            self.sums
-                .push(sums.map_err(|what| format!("an entry {what}; it is {}", entry.join(" ")))?);
+            let after = sums.and_then(|sums| Ok((sums, self.controls_after(entry)?)));
+            let (sums, controls) =
+                after.map_err(|what| format!("an entry {what}; it is {}", entry.join(" ")))?;
+            self.sums.push(sums);
+            self.controls.push(controls);
             self.holds.push(
                 self.rests
                     .keys()
@@ -151,8 +160,8 @@ impl Books {
         if let Call::Pay(number) | Call::Capture(number) = call {
             require(!self.is_declined(number), "follows REFUSED or VOID's OK")?;
         }
-        if let Call::Pay(number) = call {
-            check_notes(&self.payments[number], entry)?;
+        if let Some(number) = call.payment().filter(|_| field(entry, "memo").is_some()) {
+            check_notes(&self.payments[number], call, entry)?;
         }
         if let Some(number) = self.hold_of(call) {
             require(self.is_held(number), "needs a hold that is not open")?;
@@ -269,12 +278,16 @@ impl Books {
                 Call::Balance(it)
                 | Call::BalanceAt(it, _)
                 | Call::Account(it)
+                | Call::Holds(it)
                 | Call::Statement(it)
                 | Call::Period(it, ..)
                 | Call::Page(List::Statement(it), _),
                 "NOACCOUNT",
             ) => lacked(Call::Open(it)),
+            (_, "ERR") if reply.to_string().contains("format level 10") => !sending.is_current,
             (_, "NOLEDGER") => position == 0,
+            (Call::Control(it), _) => self.may_answer_control(it, reply, position),
+            (_, code @ ("NOPERM" | "SEALED")) => self.may_stop(sending, code),
             (Call::Set(it, setting), code) => self.may_answer_setting(it, setting, code, position),
             (Call::Capture(it), "NOHOLD") => lacked(Call::Pay(it)) && !sending.is_repeat,
             (Call::Pay(it), "NOHOLD" | "NOPAYMENT") => {
@@ -416,9 +429,9 @@ impl Books {
     }
 }
 
-/// Checks the fields of a first entry that only record what its call has said.
-fn check_notes(payment: &Payment, entry: &[String]) -> Result<(), String> {
-    for (name, wanted) in payment.notes() {
+/// Checks the fields of an entry that only record what calls have said.
+fn check_notes(payment: &Payment, call: Call, entry: &[String]) -> Result<(), String> {
+    for (name, wanted) in payment.notes(call) {
         let is_right = field(entry, name).unwrap_or_default() == wanted;
         require(is_right, &format!("should have {name} {wanted:?}"))?;
     }

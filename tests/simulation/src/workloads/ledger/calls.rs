@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::controls::{Control, Day};
 use crate::chance::Chance;
 use crate::machine::EPOCH_MS;
 use crate::oracle::{JOURNAL, LEDGER};
@@ -42,6 +43,7 @@ const LIFETIME_MS_MAX: u64 = 1000;
 pub(super) enum Call {
     Open(usize),
     Set(usize, Setting),
+    Control(Control),
     /// TRANSFER, HOLD or REVERSE.
     Pay(usize),
     Capture(usize),
@@ -57,6 +59,8 @@ pub(super) enum Call {
     Page(List, Option<usize>),
     ScanAccounts,
     ScanHolds,
+    Holds(usize),
+    Routes,
     Get(usize),
     /// With the number of a reference.
     Find(u64),
@@ -99,7 +103,8 @@ pub(super) struct Payment {
     pub(super) basis: Option<Basis>,
     pub(super) reference: Option<u64>,
     pub(super) memo: Option<String>,
-    pub(super) date: Option<String>,
+    /// That of a hold is given by its capture.
+    pub(super) date: Option<Day>,
     pub(super) is_forced: bool,
     /// Whether its id looks like a UUIDv7 of the far future, which needs format level 10.
     pub(super) is_hashed: bool,
@@ -132,6 +137,8 @@ impl Call {
                 | Self::Page(..)
                 | Self::ScanAccounts
                 | Self::ScanHolds
+                | Self::Holds(_)
+                | Self::Routes
                 | Self::Get(_)
                 | Self::Find(_)
                 | Self::Journal
@@ -181,11 +188,15 @@ impl Call {
             }
             Self::Set(account, setting) => ("SET", format!("{} {setting}", ACCOUNTS[account].0)),
             Self::Pay(number) => payments[number].command(&id_of(number), id_of, reference_of),
+            Self::Control(control) => control.command(),
             Self::Capture(number) => {
-                let (id, hold) = (id_of(number), payments[number].hold);
-                let part = hold.and_then(|it| it.part).map(amount);
-                let with_part = part.map(|it| format!("{id} {it}"));
-                ("CAPTURE", with_part.unwrap_or(id))
+                let (id, payment) = (id_of(number), &payments[number]);
+                let part = payment.hold.and_then(|it| it.part);
+                let part = part.map_or_default(|it| format!(" {}", amount(it)));
+                let date = payment
+                    .date_of(self)
+                    .map_or_default(|it| format!(" DATE {it}"));
+                ("CAPTURE", format!("{id}{part}{date}"))
             }
             Self::Void(number) => ("VOID", id_of(number)),
             Self::Balance(account) => ("BALANCE", ACCOUNTS[account].0.to_owned()),
@@ -213,6 +224,11 @@ impl Call {
             }
             Self::ScanAccounts => ("SCAN", "0 ACCOUNTS COUNT 9999".to_owned()),
             Self::ScanHolds => ("SCAN", "0 HOLDS COUNT 9999".to_owned()),
+            Self::Holds(account) => (
+                "HOLDS",
+                format!("{} COUNT 9999 CURSOR 0", ACCOUNTS[account].0),
+            ),
+            Self::Routes => return format!("LEDGER.ROUTES {LEDGER}"),
             Self::Get(number) => ("GET", id_of(number)),
             Self::Find(it) => ("FIND", format!("{} COUNT 1000", reference_of(it))),
             Self::Journal => return format!("XRANGE {JOURNAL} - +"),
@@ -304,12 +320,11 @@ impl Payment {
     pub(super) fn extend(&mut self, earlier: &[Self], chance: &mut Chance) {
         self.reference = Some(chance.below(REFERENCES_COUNT));
         if self.hold.is_some() {
+            self.date = chance.percent(30).then(|| Day::draw(chance));
             return;
         }
         self.is_forced = chance.percent(15);
-        self.date = chance
-            .percent(40)
-            .then(|| format!("2026-12-{}", chance.between(10, 31)));
+        self.date = chance.percent(40).then(|| Day::draw(chance));
         let span = if chance.percent(70) {
             RECENT_COUNT
         } else {
@@ -355,10 +370,23 @@ impl Payment {
         self.hold?.lifetime_ms
     }
 
-    /// The fields of its entry that only record what its call has said.
-    pub(super) fn notes(&self) -> [(&'static str, String); 2] {
-        [("memo", &self.memo), ("date", &self.date)]
-            .map(|it| (it.0, it.1.clone().unwrap_or_default()))
+    /// The DATE of one of its calls.
+    pub(super) fn date_of(&self, call: Call) -> Option<Day> {
+        let is_dated = match call {
+            Call::Pay(_) => self.hold.is_none(),
+            Call::Capture(_) => self.hold.is_some(),
+            _ => false,
+        };
+        self.date.filter(|_| is_dated)
+    }
+
+    /// The fields of a call's entry that only record what was said.
+    pub(super) fn notes(&self, call: Call) -> [(&'static str, String); 2] {
+        let date = self.date_of(call).map_or_default(|it| it.to_string());
+        [
+            ("memo", self.memo.clone().unwrap_or_default()),
+            ("date", date),
+        ]
     }
 
     fn command(
@@ -368,7 +396,10 @@ impl Payment {
         reference_of: impl Fn(u64) -> String,
     ) -> (&'static str, String) {
         let memo = self.memo.as_ref().map(|it| format!(" MEMO {it}"));
-        let date = self.date.as_ref().map(|it| format!(" DATE {it}"));
+        let date = self
+            .date
+            .filter(|_| self.hold.is_none())
+            .map(|it| format!(" DATE {it}"));
         let force = self.is_forced.then(|| " FORCE".to_owned());
         let end = String::from_iter([memo, date, force].into_iter().flatten());
         let against = match self.basis {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::RangeBounds;
 
-use super::super::calls::{ACCOUNTS, Call, List, amount, spellings_of_reference};
+use super::super::calls::{ACCOUNTS, Call, Leg, List, amount, spellings_of_reference};
 use super::postings::{Account, Sums};
 use super::{Books, Sending, field, require, time_of};
 use crate::clients::Reply;
@@ -36,21 +36,40 @@ impl Books {
                     "others were open",
                 )
             }
-            Call::ScanHolds => {
-                let number_of = |id: &Reply| {
-                    self.payments
-                        .iter()
-                        .rposition(|it| it.spellings.contains(&id.to_string()))
-                };
-                let found: Option<_> = whole_of(reply)?.iter().map(number_of).collect();
-                require(
-                    found.is_some_and(|it| self.holds[position..].contains(&it)),
-                    "others were open",
-                )
-            }
+            Call::ScanHolds => self.check_holds(reply, position, |_| true),
+            Call::Holds(account) => self.check_holds(reply, position, |leg| {
+                leg.from == account || leg.to == account
+            }),
+            Call::Routes => self.check_routes(reply, position),
             Call::Get(number) => self.check_state(number, sending, reply),
             _ => self.check_journal(reply, position),
         }
+    }
+
+    fn check_holds(
+        &self,
+        reply: &Reply,
+        position: usize,
+        is_wanted: impl Fn(Leg) -> bool,
+    ) -> Result<(), String> {
+        let number_of = |id: &Reply| {
+            self.payments
+                .iter()
+                .rposition(|it| it.spellings.contains(&id.to_string()))
+        };
+        let found: Option<BTreeSet<_>> = whole_of(reply)?.iter().map(number_of).collect();
+        let wanted = |open: &BTreeSet<usize>| {
+            open.iter()
+                .copied()
+                .filter(|it| is_wanted(self.payments[*it].legs[0]))
+                .collect()
+        };
+        require(
+            self.holds[position..]
+                .iter()
+                .any(|it| found == Some(wanted(it))),
+            "others were open",
+        )
     }
 
     /// The clocks are true. No later entry may change the answer.

@@ -15,6 +15,8 @@ pub(in crate::workloads::ledger) struct Sending {
     pub(super) was_declined: bool,
     /// Whether the rules of format level 10 held by then.
     pub(super) is_current: bool,
+    /// Whether routes bind its user.
+    pub(in crate::workloads::ledger) is_by_teller: bool,
 }
 
 impl Books {
@@ -30,6 +32,7 @@ impl Books {
             is_repeat: self.finals.contains_key(&call),
             was_declined: matches!(call, Call::Get(it) if self.has_final_no(it)),
             is_current,
+            is_by_teller: false,
         }
     }
 
@@ -74,7 +77,9 @@ impl Books {
     /// Whether it may have had to store something new, and so may get `OOM`.
     pub(in crate::workloads::ledger) fn may_need_memory(&self, sending: Sending) -> bool {
         let is_new = match sending.call {
-            Call::Open(_) | Call::Set(..) | Call::Pay(_) | Call::Misuse(_) => true,
+            Call::Open(_) | Call::Set(..) | Call::Control(_) | Call::Pay(_) | Call::Misuse(_) => {
+                true
+            }
             Call::Void(number) => self.lacked(Call::Pay(number), sending),
             _ => false,
         };

@@ -53,7 +53,11 @@ impl Books {
             ("user", text_in(last, "user")),
             ("ref", text_in(first_of(number), "ref")),
         ];
-        fields.extend(payment.notes());
+        fields.extend(payment.notes(if state == "captured" {
+            Call::Capture(number)
+        } else {
+            Call::Pay(number)
+        }));
         fields.extend(payment.is_forced.then(|| ("forced", "1".to_owned())));
         fields.extend(payment.basis.map(|basis| match basis {
             Basis::Against(it) => ("against", text_in(first_of(it), "id")),

@@ -32,14 +32,17 @@ impl Books {
             !account.is_closed || account.is_idle(),
             "closes an account with money or holds",
         )?;
-        let call = Call::Set(number, setting);
+        self.count_entry(Call::Set(number, setting)).map(|()| sums)
+    }
+
+    /// Notes an entry of a call that has no id.
+    pub(super) fn count_entry(&mut self, call: Call) -> Result<(), String> {
         let count = self.settings_counts.entry(call).or_default();
         *count += 1;
         require(
             self.sent.get(&call) >= Some(count),
             "is of no call that was sent",
-        )?;
-        Ok(sums)
+        )
     }
 
     /// Whether LEDGER.SET may get a reply with this code, in some state from a position on.
