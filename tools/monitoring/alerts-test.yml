@@ -513,7 +513,7 @@ tests:
           - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
             exp_annotations:
               summary: "bad has a broken ledger"
-              description: "Its payments fail. An ALARM in the server log names it: docs/ledger.md#broken."
+              description: "Its payments fail. An ALARM in the server log names it: docs/ledger-operations.md#broken."
   - interval: 1m
     input_series:
       - {series: 'holdfast_ledger_volumes_damaged{job="holdfast", instance="bad"}', values: "0x10 1x50"}

@@ -143,7 +143,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has a broken ledger"
-          description: "Its payments fail. An ALARM in the server log names it: docs/ledger.md#broken."
+          description: "Its payments fail. An ALARM in the server log names it: docs/ledger-operations.md#broken."
       - alert: HoldfastLedgerVolumeDamaged
         expr: holdfast_ledger_volumes_damaged > 0
         for: 5m
