@@ -153,7 +153,7 @@ impl Ledger {
         let mut sending = self.books.sending(call, is_current);
         sending.is_by_teller = call.payment().is_some() && self.chance.percent(TELLER_PERCENT);
         if sending.is_by_teller {
-            lines.splice(..0, controls::LOGIN.map(str::to_owned));
+            lines.insert(0, controls::LOGIN.to_owned());
         }
         Some(Attempt {
             sending,
@@ -181,6 +181,11 @@ impl Ledger {
     /// Judges how an attempt has ended, and resends its call unless it has an answer.
     fn judge(&mut self, attempt: &Attempt, reply: &Reply, scene: Scene<'_>) -> Result<(), String> {
         let (call, nesting) = (attempt.sending.call, attempt.nesting);
+        // A node with a new disk and no leader knows no user. The workload `logins` judges that.
+        if attempt.sending.is_by_teller && reply.code() == "WRONGPASS" {
+            self.send_later(call, scene.now_ms);
+            return Ok(());
+        }
         if reply.rollback().is_some() && !nesting.is_doomed() {
             self.books.take_back(call)?;
         }
@@ -248,6 +253,10 @@ impl Ledger {
 }
 
 impl Workload for Ledger {
+    fn set_up(&self) -> Vec<String> {
+        vec![controls::CREATION.to_owned()]
+    }
+
     fn send(&mut self, scene: Scene<'_>, machines: &mut Machines) {
         let has_room = self.due.len() + self.attempts.len() + self.blocks.len() < OPEN_COUNT_MAX;
         if has_room && scene.now_ms >= self.next_ms {

@@ -6,11 +6,8 @@ use crate::chance::Chance;
 
 /// That user's name.
 pub(super) const TELLER: &str = "teller";
-/// What precedes a call of that user.
-pub(super) const LOGIN: [&str; 2] = [
-    "ACL SETUSER teller on nopass ~* &* +@all -ledger.set",
-    "AUTH teller any",
-];
+pub(super) const CREATION: &str = "ACL SETUSER teller on nopass ~* &* +@all -ledger.set";
+pub(super) const LOGIN: &str = "AUTH teller any";
 /// The user, the payers and the payees of each route. A pattern is a name, or a prefix and `*`.
 pub(super) const ROUTES: [[&str; 3]; 6] = [
     ["*", "*", "*"],

@@ -40,12 +40,16 @@ fn from_the_first_route_on_each_leg_needs_one() {
         ),
         ("LEDGER.ALLOW w app a b NOW", "-ERR syntax", false),
         ("LEDGER.ALLOW none app a b", "-NOLEDGER", false),
-        (
-            "LEDGER.ROUTES w",
-            "user * from bob to cash force :1 user app from a* to b?b force :0",
-            false,
-        ),
     ]);
+    let routes = harness.run("LEDGER.ROUTES w");
+    assert!(
+        routes.starts_with("*2|*8|$4|user|$1|*|$4|from|$3|bob|$2|to|$4|cash|$5|force|:1|"),
+        "{routes}"
+    );
+    assert!(
+        routes.ends_with("user|$3|app|$4|from|$2|a*|$2|to|$3|b?b|$5|force|:0|"),
+        "{routes}"
+    );
     harness.expect_of(
         "app",
         &[
@@ -145,6 +149,7 @@ fn reversals_and_the_ends_of_holds_need_the_routes_of_their_money() {
         ],
     );
     harness.book("LEDGER.REVERSE w fee sale AMOUNTS 2 0 1");
+    harness.book("LEDGER.TRANSFER w funds cash bob 10");
     harness.expect_of("app", &[("LEDGER.REVERSE w rest sale", "1", true)]);
 }
 
