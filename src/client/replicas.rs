@@ -152,16 +152,6 @@ impl ReplicaLinks {
         }
     }
 
-    /// Notes that all replicas lack data. Returns whether that is news for any.
-    pub(crate) fn note_all_incomplete(&mut self) -> bool {
-        let mut is_news = false;
-        for stream in &mut self.streams {
-            is_news |= stream.incomplete != stream.sessions;
-            stream.incomplete.clone_from(&stream.sessions);
-        }
-        is_news
-    }
-
     /// Detaches the replicas that lack data, and returns them.
     pub(crate) fn refuse_incomplete(&mut self) -> Vec<SessionId> {
         let mut refused = Vec::new();

@@ -100,7 +100,7 @@ mod tests {
         }
     }
 
-    /// A record shows the arguments, which would be a key's value. These three take only names.
+    /// A record shows the arguments, which would be a key's value. These take only names.
     #[test]
     fn no_write_of_a_value_is_audited() {
         let registry = Registry::new();
@@ -109,6 +109,14 @@ mod tests {
         let with_keys = all.filter(|it| it.is_audited && !it.spec.keys.is_empty());
         let mut names = Vec::from_iter(with_keys.map(|it| it.full_name));
         names.sort_unstable();
-        assert_eq!(names, ["ledger.drop", "ledger.restore", "pfdebug"]);
+        assert_eq!(
+            names,
+            [
+                "ledger.drop",
+                "ledger.restore",
+                "ledger.writeoff",
+                "pfdebug"
+            ]
+        );
     }
 }

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::ledger::{inspect, keys_of};
 use holdfast_http::report::Ledger;
@@ -63,19 +64,13 @@ impl Survey {
 
 fn measure(group: &RaftGroup, database: DatabaseIndex, name: &[u8]) -> Option<Ledger> {
     let keyspace = group.keyspace();
-    let (summary, keys) = (
-        inspect(keyspace, database, name, Summary::of).ok()?,
-        keys_of(name)?,
-    );
-    let stored = keys
-        .iter()
-        .filter_map(|it| keyspace.stored(database, keyspace.key(it)));
+    let summary = inspect(keyspace, database, name, Summary::of).ok()?;
     Some(Ledger {
         name: name.escape_ascii().to_string(),
         database: database.0,
         entries_count: summary.entries_count,
         missing_count: summary.missing_count,
-        memory_bytes: stored.map(Entry::allocated_bytes).sum::<usize>() as u64,
+        memory_bytes: memory_of(keyspace, database, name) as u64,
         disk_bytes: group
             .volumes()
             .bytes_of(summary.volumes.iter().map(Volume::name)),
@@ -83,4 +78,11 @@ fn measure(group: &RaftGroup, database: DatabaseIndex, name: &[u8]) -> Option<Le
             .holding_group
             .map(|it| it.escape_ascii().to_string()),
     })
+}
+
+/// What the keys of a ledger take.
+pub(super) fn memory_of(keyspace: &Keyspace, database: DatabaseIndex, name: &[u8]) -> usize {
+    let keys = keys_of(name).into_iter().flatten();
+    let stored = keys.filter_map(|it| keyspace.stored(database, keyspace.key(&it)));
+    stored.map(Entry::allocated_bytes).sum()
 }

@@ -306,7 +306,6 @@ async fn load_and_verify(
         source::Settings::new(&shared.borrow(), path, Commands::Executed, Route::Recovery);
     settings.now_ms = settings.clock.log_ms_at(settings.wall_ms);
     settings.on_loss = on_loss;
-    volumes::check(settings.clone()).await?;
     losses::check(settings.clone(), losses, Reading::Unseen).await?;
     let executed = read_and_execute(shared, settings.clone(), present).await;
     if matches!(executed, Err(ImportError::Memory)) {

@@ -35,6 +35,7 @@ mod progress;
 pub(crate) mod rebuild;
 pub(crate) mod receipts;
 mod reload;
+pub(crate) mod remake;
 mod snapshots;
 mod timing;
 pub(crate) mod user_scan;

@@ -10,8 +10,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use holdfast_engine::Keyspace;
+use holdfast_engine::ledger::volumes;
+use holdfast_ledger::Unwritten;
 use holdfast_ledger::volume::VolumeName;
-use holdfast_ledger::{Unwritten, UnwrittenVolumes};
 use holdfast_metadata::Folder;
 use holdfast_wal::RemovedFile;
 
@@ -101,9 +103,14 @@ impl Store {
     }
 
     /// Notes the volumes of a snapshot that begins. It does so between two batches, where no undo log names others.
-    pub(crate) fn begin_snapshot(&self, named: &[VolumeName], in_memory: &UnwrittenVolumes) {
-        let unwritten = in_memory.to_write().map(|it| it.volume.name());
-        self.known().current = Some(named.iter().copied().chain(unwritten).collect());
+    ///
+    /// The file of a gap stays too. It may have turned up, or have intact pages.
+    pub(crate) fn begin_snapshot(&self, named: &[VolumeName], keyspace: &Keyspace) {
+        let unwritten = keyspace.volumes.to_write().map(|it| it.volume);
+        let gaps = volumes::all_listed(keyspace).filter(|it| it.2.is_gap);
+        let others = unwritten.chain(gaps.map(|it| it.2.volume));
+        let names = others.map(|it| it.name()).chain(named.iter().copied());
+        self.known().current = Some(names.collect());
     }
 
     /// Makes the file of a volume durable. Blocks.
@@ -122,9 +129,7 @@ impl Store {
 
     /// Replaces a file by a copy of that in another folder. Blocks.
     pub(crate) fn copy_from(&self, source: &Folder, name: VolumeName) -> io::Result<()> {
-        self.change(name, |folder| {
-            files::write(folder, name, &source.read(name)?)
-        })
+        self.change(name, |folder| files::copy(source, folder, name))
     }
 
     fn change(

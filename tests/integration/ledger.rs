@@ -3,6 +3,7 @@
 mod access;
 mod alarm;
 mod blocks;
+mod gaps;
 mod guard;
 mod history;
 mod moments;

@@ -97,6 +97,11 @@ impl ReplicaOptions {
         self.is_holdfast
     }
 
+    /// Whether it is meant to get all data: it is a Holdfast or a backup tool.
+    pub(crate) const fn needs_everything(&self) -> bool {
+        self.is_holdfast || self.is_rdb_only
+    }
+
     /// The format to send. `configured` applies to a replica that has not identified itself.
     pub(crate) fn format(
         &self,
@@ -104,8 +109,7 @@ impl ReplicaOptions {
         missing: MissingModules,
     ) -> StreamFormat {
         let data = match self.valkey_version {
-            // A backup must hold everything.
-            _ if self.is_holdfast || self.is_rdb_only => ReplicaFormat::Native,
+            _ if self.needs_everything() => ReplicaFormat::Native,
             Some((9.., _)) => ReplicaFormat::For(ExportTarget::Valkey9),
             Some(_) => ReplicaFormat::For(ExportTarget::Redis7_0),
             None => configured,

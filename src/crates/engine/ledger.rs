@@ -7,7 +7,7 @@
 //! | `volumes` | the volumes that keys list |
 //! | `upkeep` | what a leader does without a call |
 //! | `guard`, `refusals` | keep other commands away; settle refusals after a rollback |
-//! | `whole`, `comparison` | drop and restore; find the ids that a restore would lose |
+//! | `whole`, `comparison` | drop, restore and write-off; find the ids that a restore would lose |
 
 mod comparison;
 pub mod guard;
@@ -20,12 +20,13 @@ pub mod volumes;
 pub(crate) mod whole;
 
 pub use keys::{
-    KEY_PREFIX, is_newer_part, is_volume_list, journal_key, keys_of, later_ids_key, owner_of,
-    staged_key,
+    KEY_PREFIX, import_mark_key, is_key_of, is_newer_part, is_volume_list, journal_key, keys_of,
+    later_ids_key, owner_of, staged_key,
 };
 pub use store::{inspect, warm};
 pub use upkeep::{damage, is_upkeep_due, take_upkeep_step};
 pub(crate) use values::{due_of, text_of};
+pub use whole::{is_arriving, is_head};
 
 /// The name of the effect that holds a fact. It names only the ledger, but changes its other keys too.
 pub const EFFECT: &[u8] = b"LEDGER.BOOK";

@@ -97,6 +97,7 @@ pub(crate) fn book(
             update.put_seal(day);
         }
         Fact::IndexHolds => update.index_holds(books)?,
+        Fact::Relist(listed) => update.relist(listed),
     }
     update.finish(books, now, |it| fact.write(it))
 }

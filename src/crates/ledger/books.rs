@@ -90,7 +90,7 @@ fn check_nothing_is_left(source: &dyn Source) -> Result<(), LedgerError> {
     };
     Part::all().find(is_left).map_or(Ok(()), |part| {
         Err(LedgerError::Broken(format!(
-            "the key with its name was deleted or replaced, but the one that ends with `:{part}` is left"
+            "the key with its name was deleted or replaced, or its import has stopped halfway, but the one that ends with `:{part}` is left"
         )))
     })
 }

@@ -102,6 +102,8 @@ pub enum LedgerError {
     InvalidAmounts,
     #[error("ERR this is not the file of a volume: {0}")]
     InvalidVolume(String),
+    #[error("ERR the ledger has no volume '{0}'; give the 32 hex digits that IOERR names")]
+    NoVolume(String),
     #[error("ERR the amount has more decimals than the asset")]
     TooManyDecimals,
     #[error("ERR DECIMALS must be between 0 and 18")]

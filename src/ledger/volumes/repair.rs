@@ -1,20 +1,25 @@
-//! Finds the volumes that a ledger needs and this node has lost, and replaces them from the history or from a peer.
+//! Finds the volumes that a ledger needs and this node has lost, and replaces them from the history, a peer or the log.
 //!
 //! This task looks for their names. Reads and the daily check report damage to `Store::suspect`.
+
+mod gaps;
 
 use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
+use holdfast_engine::ledger::volumes;
 use holdfast_ledger::volume::VolumeName;
 use holdfast_raft::VolumeFiles;
 use tracing::{debug, info, warn};
 
+use crate::ledger::sizes::memory_of;
 use crate::node::core::{Core, Shared};
 use crate::node::features;
 use crate::node::tasks::disk_check;
 use crate::platform::rare::Rare;
-use crate::platform::{clock, thread};
+use crate::platform::{allocator, clock, thread};
+use crate::raft_group::replication::remake::Remake;
 use crate::storage::volumes::Store;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -27,6 +32,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) async fn run(shared: Shared) {
     let store = shared.borrow().group.volumes().clone();
     let (mut listed, mut retried) = (None, clock::now());
+    let mut gaps = gaps::Search::default();
     loop {
         clock::tick(POLL_INTERVAL).await;
         if !has_all_lists(&shared.borrow()) {
@@ -35,8 +41,8 @@ pub(crate) async fn run(shared: Shared) {
         let snapshot = shared.borrow().group.snapshots().newest_index();
         let mut suspects = store.take_suspects();
         let is_due = |(at, then)| then != snapshot || clock::elapsed(at) >= NAMES_INTERVAL;
-        if !suspects.is_empty() || listed.is_none_or(is_due) {
-            listed = Some((clock::now(), snapshot));
+        let is_due = listed.is_none_or(is_due);
+        if is_due || !suspects.is_empty() {
             look_for_missing(&shared).await;
         }
         suspects.append(&mut store.take_suspects());
@@ -48,6 +54,10 @@ pub(crate) async fn run(shared: Shared) {
             suspects.retain(|it| damaged.binary_search(it).is_err());
         }
         examine(&shared, suspects).await;
+        if is_due {
+            listed = Some((clock::now(), snapshot));
+            gaps.step(&shared).await;
+        }
     }
 }
 
@@ -99,16 +109,57 @@ async fn examine(shared: &Shared, suspects: BTreeSet<VolumeName>) {
     for (name, _) in needless {
         store.forget_damage(name);
     }
+    let mut news = BTreeSet::new();
     for (name, error) in &lost {
-        raise_alarm(&mut shared.borrow_mut(), *name, error);
+        news.extend(raise_alarm(&mut shared.borrow_mut(), *name, error).then_some(*name));
     }
     let mut peers = peers(&shared.borrow());
     for (name, _) in lost {
         if replace(shared, name, &mut peers).await {
             Rare::VolumeReplaced.note();
             end_alarm(shared, name).await;
+            news.remove(&name);
         }
     }
+    // The log only gets shorter, so one attempt is enough.
+    if !news.is_empty() {
+        make_from_log(shared, news).await;
+    }
+}
+
+async fn make_from_log(shared: &Shared, names: BTreeSet<VolumeName>) {
+    let Some(remake) = begin_remake(&shared.borrow(), &names) else {
+        return warn!(
+            "not making lost volumes again from the log: a second copy of their ledgers may not fit into memory"
+        );
+    };
+    if let Err(error) = thread::run("volume-repair", || allocator::exempt(|| remake.run())).await {
+        warn!(%error, "cannot make lost volumes again from the log");
+    }
+    for name in names {
+        if on_disk(shared, move |store| store.confirm(name))
+            .await
+            .is_ok()
+        {
+            end_alarm(shared, name).await;
+        }
+    }
+}
+
+/// `None` if the process has no room for that.
+fn begin_remake(core: &Core, names: &BTreeSet<VolumeName>) -> Option<Remake> {
+    let keyspace = core.group.keyspace();
+    let listed = volumes::all_listed(keyspace).filter(|it| names.contains(&it.2.volume.name()));
+    let (ledgers, lost): (BTreeSet<_>, Vec<_>) = listed
+        .map(|(database, ledger, it)| ((database, ledger), (ledger.to_vec(), it.volume.name())))
+        .unzip();
+    let bytes: usize = ledgers
+        .iter()
+        .map(|it| memory_of(keyspace, it.0, it.1))
+        .sum();
+    let bytes_max = core.process_memory.data_bytes_max();
+    let fits = bytes_max.is_none_or(|it| allocator::used_bytes() + bytes <= it);
+    fits.then(|| core.group.replication().begin_remake(keyspace, lost))
 }
 
 /// The other members, with the leader last.
@@ -150,16 +201,20 @@ async fn replace(shared: &Shared, name: VolumeName, peers: &mut Vec<u64>) -> boo
     false
 }
 
-fn raise_alarm(core: &mut Core, name: VolumeName, error: &io::Error) {
+/// Returns whether the damage is news.
+fn raise_alarm(core: &mut Core, name: VolumeName, error: &io::Error) -> bool {
     let store = core.group.volumes();
-    if store.note_damage(name) {
+    let is_news = store.note_damage(name);
+    if is_news {
         let text = format!(
             "{} is missing or damaged: {error}; this node cannot read those entries of a ledger until it has another \
-             file; it asks its history and its peers, and takes one that is put there from a backup; check the disk",
+             file; it tries its history, its peers and its log, and takes one that is put there from a backup; check the disk; \
+             if no copy is left, see docs/ledger-operations.md#a-lost-volume",
             store.folder().path_of(name).display()
         );
         disk_check::report(core, &text);
     }
+    is_news
 }
 
 async fn end_alarm(shared: &Shared, name: VolumeName) {
@@ -183,10 +238,10 @@ async fn end_alarm(shared: &Shared, name: VolumeName) {
     info!(%name, "the damaged volume was replaced");
 }
 
-async fn on_disk(
+async fn on_disk<T: Send + 'static>(
     shared: &Shared,
-    work: impl FnOnce(&Store) -> io::Result<()> + Send + 'static,
-) -> io::Result<()> {
+    work: impl FnOnce(&Store) -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
     let store = shared.borrow().group.volumes().clone();
     thread::run("volume-repair", move || work(&store))
         .await

@@ -153,7 +153,13 @@ fn start_full_sync(
         let reason = "NOMASTERLINK Can't SYNC while not connected with my master";
         return Err(ClusterError::Refused(reason.into()).into());
     }
-    if !core.config.replica_allows_loss && replicas::has_volumes(core) {
+    // Before Redis 7.0, `redis-cli --rdb` only differs from a replica by its SYNC.
+    let needs_volumes = handshake == SyncCommand::Sync
+        || session
+            .capabilities
+            .replica_options_mut()
+            .needs_everything();
+    if needs_volumes && !core.config.replica_allows_loss && replicas::has_volumes(core) {
         return Err(ClusterError::Refused(format!("ERR {LOSES_VOLUMES}").into()).into());
     }
     let format = format_for(core, session, known);

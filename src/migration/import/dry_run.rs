@@ -108,7 +108,7 @@ fn needs_level_ten(batch: &Batch) -> bool {
         }),
         Batch::Piece(_, _, piece) => has_ttls(piece),
         Batch::End(key) => key.record.is_blessed || is_newer_part(&key.upload.key),
-        Batch::Users(..) | Batch::Volume(..) => false,
+        Batch::Users(..) | Batch::Volume(..) | Batch::Ledger(..) => false,
     }
 }
 
@@ -211,7 +211,7 @@ impl<'a> DryRun<'a> {
             }
             (Batch::Piece(_, _, piece), Keys::Dropped) => return Ok(self.note_members(piece)),
             (Batch::End(key), Keys::Dropped) => return Ok(self.note_large_key(key)),
-            (Batch::Users(..) | Batch::Volume(..), _) => {}
+            (Batch::Users(..) | Batch::Volume(..) | Batch::Ledger(..), _) => {}
             (Batch::Items(items), _) => {
                 for item in items {
                     if !self.execute(item)? {

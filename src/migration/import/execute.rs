@@ -25,8 +25,8 @@ use super::source::{Batch, SourceError};
 use super::state::restore_users;
 use super::upload::Uploader;
 use super::{
-    BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, REPORT_INTERVAL, scripts, verify_totals,
-    volumes, wait_until,
+    BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, REPORT_INTERVAL, ledgers, scripts,
+    verify_totals, volumes, wait_until,
 };
 use crate::client::refusal::OUT_OF_PROCESS_MEMORY;
 use crate::migration::import::item::Item;
@@ -166,6 +166,7 @@ async fn execute_all(
                 write(shared, |core| restore_users(core, source, *route)).await?;
             }
             Batch::Volume(file, listed) => volumes::add(shared, file.clone(), listed).await?,
+            Batch::Ledger(ledger, arrival) => ledgers::mark(shared, ledger, *arrival).await?,
             Batch::End(key) => {
                 tally.large_digest = tally.large_digest.plus(uploader.finish(shared, key).await?);
                 tally.keys += 1;

@@ -3,22 +3,50 @@
 use std::sync::Arc;
 
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::ledger::{guard, owner_of};
+use holdfast_engine::ledger::{guard, import_mark_key, is_arriving, owner_of};
 
-use super::execute::failed;
+use super::execute::{failed, write};
 use super::source;
-use super::source::Batch;
-use super::{ImportError, in_background};
+use super::source::{Arrival, Batch};
+use super::{ImportError, commands, in_background};
 use crate::ledger::calls;
 use crate::migration::import::item::Item;
 use crate::node::core::{Core, Shared};
 
 /// From now until the import ends, only the ledgers that exist take calls.
 pub(super) fn note_kept(core: &mut Core) {
-    let kept = calls::guarded(core.group.keyspace());
-    let kept = kept.map(|(database, name)| (database, Box::from(name)));
+    let kept = whole(core).map(|(database, name)| (database, Box::from(name)));
     let kept = Arc::new(kept.collect());
     core.features.migration.queue_mut().kept_ledgers = Some(kept);
+}
+
+/// The node's ledgers, without what an earlier import has left of one.
+pub(super) fn whole(core: &Core) -> impl Iterator<Item = (DatabaseIndex, &[u8])> {
+    let keyspace = core.group.keyspace();
+    calls::guarded(keyspace).filter(|it| !is_arriving(keyspace, it.0, it.1))
+}
+
+/// Marks a ledger before its first key, in place of any remains of it, or removes that mark after its head.
+pub(super) async fn mark(
+    shared: &Shared,
+    (database, ledger): &(DatabaseIndex, Vec<u8>),
+    arrival: Arrival,
+) -> Result<(), ImportError> {
+    let Some(key) = import_mark_key(ledger) else {
+        return Ok(());
+    };
+    write(shared, |core| {
+        let has_remains = is_arriving(core.group.keyspace(), *database, ledger);
+        let (mut engine, table) = core.group.engine_with_replay_table();
+        let mut run = |words: &[&[u8]]| commands::execute(&mut engine, table, *database, words);
+        match arrival {
+            Arrival::Begins if has_remains => run(&[b"LEDGER.DROP", ledger])?,
+            Arrival::Begins => {}
+            Arrival::Ends => return run(&[b"DEL", &key]),
+        }
+        run(&[b"SET", &key, b"1"])
+    })
+    .await
 }
 
 /// Reads the whole source, unless there is no such ledger.
@@ -70,6 +98,6 @@ fn for_each_key(batch: &Batch, visit: &mut impl FnMut(DatabaseIndex, &[u8])) {
             }
         }
         Batch::End(key) => visit(key.upload.database, &key.upload.key),
-        Batch::Users(..) | Batch::Piece(..) | Batch::Volume(..) => {}
+        Batch::Users(..) | Batch::Piece(..) | Batch::Volume(..) | Batch::Ledger(..) => {}
     }
 }

@@ -37,6 +37,9 @@ pub(super) async fn check(
         {
             match source::read_into(&settings, &mut |_| Ok(())) {
                 Err(SourceError::Lossy(found)) => losses.extend(found.0.iter()),
+                Err(error @ (SourceError::Volume(_) | SourceError::GapsTooEarly(_))) => {
+                    return Err(error);
+                }
                 Err(error) if !losses.is_empty() => return Err(error),
                 // The import itself reports the faults of its files.
                 _ => {}

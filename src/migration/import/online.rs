@@ -15,7 +15,7 @@ use super::dry_run::validate;
 use super::execute::{read_and_execute, write};
 use super::losses::{self, Reading};
 use super::source::{self, Commands};
-use super::{ImportError, as_long_as, identity, ledgers, state, volumes, wait_until};
+use super::{ImportError, as_long_as, identity, ledgers, state, wait_until};
 use crate::ledger::calls::check_flush;
 use crate::migration::state::queue::{Counts, Imported};
 use crate::migration::state::source::online as stage;
@@ -87,7 +87,6 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
     }
     let losses = identity::losses_of_one_shard(shared, &options.path).await?;
     let for_checks = settings(&shared.borrow(), options);
-    volumes::check(for_checks.clone()).await?;
     if options.present == Present::Flushed {
         losses::check(for_checks.clone(), losses, Reading::Unseen).await?;
         validate(shared, for_checks).await?;
@@ -182,7 +181,9 @@ async fn load(
     // Nothing was erased, and this leader reports the error.
     let is_reported = !matches!(executed, Ok(_) | Err(ImportError::Stopped));
     let is_running = shared.borrow().group.keyspace().import == Stage::Running;
-    if is_reported && is_running && present == Present::Absent {
+    // Commands may have left a ledger at an earlier moment, in which it would pay later ids again.
+    let has_ledger = ledgers::whole(&shared.borrow()).next().is_some();
+    if is_reported && is_running && present == Present::Absent && !has_ledger {
         let end = |core: &mut Core| {
             stage::end(core);
             Ok(())

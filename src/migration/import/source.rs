@@ -6,6 +6,7 @@
 //! is complete. Only the last file may be truncated, and that is a loss.
 
 mod keys;
+mod ledgers;
 mod rdb;
 
 pub(super) use keys::LargeKey;
@@ -17,6 +18,8 @@ use std::sync::{Arc, OnceLock};
 
 use holdfast_engine::changes::Rules;
 use holdfast_engine::clock::ClockRecord;
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::origin::Origin;
 use holdfast_engine::pieces::{Step, Upload};
 use holdfast_engine::slots::{SlotMap, SlotMode};
@@ -24,7 +27,7 @@ use holdfast_engine::state::{Entries, Route};
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_files::{
     Decoding, FilesError, Losses, Lossy, Names, NewerServer, OnLoss, Opened, Tail,
-    has_commands_after_rdb, has_valid_checksum, locate,
+    has_commands_after_rdb, has_valid_checksum,
 };
 use holdfast_formats::FormatError;
 use holdfast_formats::aof::{self, AofReader, AofStart, AofStep, AofTail, ManifestError};
@@ -35,7 +38,7 @@ use tracing::{info, warn};
 use super::coverage::{self, DumpCoverage};
 use super::files::{self, files_of};
 use super::modules::{ModulePolicy, Omissions, Unsupported};
-use super::volumes::Listed;
+use super::volumes::Wanted;
 use super::{losses, shards};
 use crate::migration::import::item::Item;
 use crate::migration::state::primary_link::Slots;
@@ -57,6 +60,7 @@ pub(super) struct Settings {
     pub(super) own_dir: PathBuf,
     pub(super) encodings: Encodings,
     pub(super) databases_count: u32,
+    pub(super) level: FormatLevel,
     /// Keys that have expired by this time are dropped, unless commands may follow them.
     pub(super) now_ms: i64,
     /// The current time, whatever `now_ms` is.
@@ -97,6 +101,7 @@ impl Settings {
             clock: core.group.keyspace().wall_clock,
             encodings: core.group.keyspace().encodings,
             databases_count: core.group.keyspace().usable_databases_count(),
+            level: core.group.keyspace().format_level(),
             now_ms: core.group.keyspace().now_ms(),
             commands: slots.as_ref().map_or(commands, |_| Commands::Refused),
             modules: ModulePolicy::of(core),
@@ -143,8 +148,17 @@ pub(super) enum Batch {
     Piece(Upload, Step, Vec<u8>),
     /// Follows its last piece.
     End(Box<LargeKey>),
-    /// A volume beside this file. It follows all keys of the file.
-    Volume(PathBuf, Listed),
+    /// A volume beside this file. It follows the list that names it.
+    Volume(PathBuf, Wanted),
+    /// Precedes all keys of a ledger, or follows them.
+    Ledger((DatabaseIndex, Vec<u8>), Arrival),
+}
+
+/// The two ends of a ledger's import.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Arrival {
+    Begins,
+    Ends,
 }
 
 /// Why the files cannot be read.
@@ -255,9 +269,12 @@ pub(crate) enum SourceError {
     /// A file other than the last is truncated.
     #[error("{} is truncated inside a command or transaction, but is not the last file", .0.display())]
     Torn(PathBuf),
-    /// A volume beside a file is missing or damaged.
-    #[error("a ledger's old entries must lie in the folder `volumes` beside its RDB file: {0}")]
+    /// A volume beside a file cannot be read.
+    #[error("cannot read a ledger's old entries: {0}")]
     Volume(#[source] io::Error),
+    /// Nodes of release 0.8.0 may be members, and know no gaps.
+    #[error("{0}; a ledger with gaps can only be imported after RAFT UPGRADE")]
+    GapsTooEarly(String),
     /// A primary or a command lists volumes, which neither can bring.
     #[error(
         "'{0}' lists old entries of a ledger, which only an RDB file with its folder `volumes` can bring; import an export or a backup"
@@ -301,14 +318,6 @@ enum Purpose {
     Import,
     /// The keys are only looked at.
     Survey,
-}
-
-/// The files of the source.
-pub(super) fn files_at(settings: &Settings) -> Result<Vec<PathBuf>, SourceError> {
-    match shards::dumps(&settings.path, settings.slots.as_ref())? {
-        Some(dumps) => Ok(dumps),
-        None => Ok(locate(&settings.path, &settings.names)?.data.files()),
-    }
 }
 
 /// Reads all files of the source, and sends their items in order.
@@ -370,7 +379,7 @@ fn read_files(
         change_rules: Rules::default(),
         has_unsent_users: false,
         has_data: false,
-        volumes: Vec::new(),
+        ledgers: ledgers::Pending::default(),
         coverage,
         last_checksum: None,
     };
@@ -391,11 +400,16 @@ fn read_files(
         .slots
         .as_ref()
         .filter(|_| !settings.is_for_all_shards());
-    if let Some(slots) = reader.coverage.and_then(|it| it.probably_missing(shard)) {
+    if let Some(slots) = reader
+        .coverage
+        .take()
+        .and_then(|it| it.probably_missing(shard))
+    {
         reader.losses.extend(coverage::loss_of(&slots));
         settings.missing_slots.get_or_init(|| slots);
     }
-    let accepted = reader.losses.accept(settings.on_loss)?;
+    let accepted = std::mem::take(&mut reader.losses).accept(settings.on_loss)?;
+    reader.end_ledgers()?;
     if purpose == Purpose::Import {
         losses::log_accepted(&accepted);
     }
@@ -458,8 +472,7 @@ struct Reader<'s> {
     has_unsent_users: bool,
     /// Whether any file has RDB data or a complete command.
     has_data: bool,
-    /// Those that the keys of the current file list.
-    volumes: Vec<Listed>,
+    ledgers: ledgers::Pending,
     /// The slots of the keys so far, if the files may be some of the dumps of a cluster.
     coverage: Option<DumpCoverage>,
     /// The last checksum in the append-only files so far.
@@ -486,14 +499,6 @@ impl Reader<'_> {
         self.batch_bytes = 0;
         let batch = std::mem::take(&mut self.batch);
         (self.batches)(Batch::Items(batch))
-    }
-
-    fn send_volumes(&mut self, path: &Path) -> Result<(), SourceError> {
-        for listed in std::mem::take(&mut self.volumes) {
-            self.send_batch()?;
-            (self.batches)(Batch::Volume(path.to_owned(), listed))?;
-        }
-        Ok(())
     }
 
     fn read_file(&mut self, path: &Path, position: Position) -> Result<(), SourceError> {
@@ -532,6 +537,7 @@ impl Reader<'_> {
                 commands
             }
         };
+        self.end_ledgers()?;
         commands.continue_checksum(holdfast_files::checksum_before(path, self.last_checksum));
         self.read_commands(path, &mut commands, position)?;
         self.last_checksum = commands.last_checksum();

@@ -1,5 +1,5 @@
 //! Imports the volumes of a source's ledgers from the folder beside its files. They follow the keys
-//! that list them. A source that cannot bring them is refused.
+//! that list them. `source::ledgers` finds those that are lost.
 
 use std::path::{Path, PathBuf};
 
@@ -8,35 +8,18 @@ use holdfast_engine::ledger::is_volume_list;
 use holdfast_ledger::volume::{COMMAND, VolumeName};
 
 use super::execute::write;
-use super::source::{self, SourceError};
+use super::source::SourceError;
 use super::{ImportError, commands, in_background, wait_until};
 use crate::node::core::{Core, Shared};
-use crate::storage::export::volumes;
+use crate::storage::export::volumes::folder_beside;
+use crate::storage::volumes::files;
 
 /// A volume that a key of the source lists.
 #[derive(Debug)]
-pub(super) struct Listed {
+pub(super) struct Wanted {
     pub(super) database: DatabaseIndex,
     pub(super) ledger: Vec<u8>,
     pub(super) name: VolumeName,
-}
-
-/// Reads every volume that the source needs, before the import changes anything.
-///
-/// # Errors
-/// One is missing or damaged.
-pub(super) async fn check(settings: source::Settings) -> Result<(), ImportError> {
-    let check_all = move || {
-        // The import itself reports the faults of its files. A pipe can be read only once.
-        let files = source::files_at(&settings).unwrap_or_default();
-        for file in files.iter().filter(|it| it.is_file()) {
-            for name in volumes::needed_by(file).unwrap_or_default() {
-                read(file, name)?;
-            }
-        }
-        Ok(())
-    };
-    in_background(check_all).await?
 }
 
 /// Refuses a command that would make a ledger list a volume.
@@ -57,7 +40,7 @@ pub(super) fn check_command(command: &[&[u8]]) -> Result<(), SourceError> {
 pub(super) async fn add(
     shared: &Shared,
     file: PathBuf,
-    listed: &Listed,
+    listed: &Wanted,
 ) -> Result<(), ImportError> {
     let name = listed.name;
     let bytes = in_background(move || read(&file, name)).await??;
@@ -73,5 +56,5 @@ pub(super) async fn add(
 }
 
 fn read(file: &Path, name: VolumeName) -> Result<Vec<u8>, SourceError> {
-    volumes::read(&volumes::folder_beside(file), name).map_err(SourceError::Volume)
+    files::read(&folder_beside(file), name).map_err(SourceError::Volume)
 }

@@ -37,7 +37,7 @@ const PAUSE: Duration = Duration::from_millis(2);
 pub(crate) const LOSSY_FORMAT: &str = "the replica's format cannot hold all data; \
     correct holdfast-replica-format, or accept the loss with holdfast-replica-allow-loss";
 
-/// Why any replica is refused.
+/// Why a Holdfast or a backup tool is refused. A Redis follows without the volumes.
 pub(crate) const LOSES_VOLUMES: &str = "a ledger has old entries in volumes, which replication cannot carry; \
     use HOLDFAST EXPORT or a backup, or accept the loss with holdfast-replica-allow-loss";
 
@@ -56,9 +56,6 @@ pub(crate) fn feed(core: &mut Core) {
     // The effects of a suspended script may still be dropped.
     if core.execution.outer_scope().is_some() || core.execution.limits().is_open() {
         return;
-    }
-    if has_volumes(core) && core.clients.replicas_mut().note_all_incomplete() {
-        warn!("the replicas lack data: {LOSES_VOLUMES}");
     }
     let buffer_bytes_max = core.config.output_limits.replica.hard_bytes;
     let engine = core.group.engine();

@@ -1,6 +1,6 @@
 //! The volumes of the ledgers that move. They follow the copy, as pieces of their own.
 //!
-//! Only those that were listed when the copy began are sent. The target makes a later one itself, when it
+//! Only those that were listed when the copy began are sent, and no gap. The target makes a later one itself, when it
 //! books the fact that closes it. Any other change of a list faults the tap, and so aborts the move.
 
 use std::borrow::Cow;

@@ -1,6 +1,5 @@
 //! The volumes that the ledgers of an RDB file need in the folder beside it. Every function here blocks.
 
-use std::fs;
 use std::io;
 use std::path::Path;
 
@@ -13,7 +12,9 @@ use holdfast_formats::aof::{self, AofStart};
 use holdfast_formats::rdb::Record;
 use holdfast_ledger::volume::{self, VolumeName};
 use holdfast_metadata::Folder;
-use holdfast_wal::durable::{self, directory_of, sync_directory};
+use holdfast_wal::durable::directory_of;
+
+use crate::storage::volumes::files;
 
 /// The folder of an RDB file's volumes.
 pub(crate) fn folder_beside(file: &Path) -> Folder {
@@ -29,7 +30,7 @@ pub(crate) fn ledger_listed_by(key: &[u8]) -> Option<&[u8]> {
 ///
 /// # Errors
 /// The file is unreadable or damaged.
-pub(crate) fn needed_by(file: &Path) -> io::Result<Vec<VolumeName>> {
+fn needed_by(file: &Path) -> io::Result<Vec<VolumeName>> {
     let opened = holdfast_files::open(file).map_err(io::Error::other)?;
     let size = opened.size;
     let AofStart::Preamble(mut rdb) = aof::open(opened, size).map_err(io::Error::other)? else {
@@ -57,30 +58,14 @@ pub(crate) fn needed_by(file: &Path) -> io::Result<Vec<VolumeName>> {
     Ok(names)
 }
 
-/// Reads a volume, and checks it.
-///
-/// # Errors
-/// It is missing or damaged. The error has its path.
-pub(crate) fn read(folder: &Folder, name: VolumeName) -> io::Result<Vec<u8>> {
-    folder.read(name).map_err(|error| {
-        let path = folder.path_of(name);
-        io::Error::new(error.kind(), format!("{}: {error}", path.display()))
-    })
-}
-
 /// Puts the volumes that a file needs beside it, durably. Those of an earlier file stay.
 ///
 /// # Errors
 /// One is missing or damaged in `from`, or cannot be written.
 pub(crate) fn copy_beside(file: &Path, from: &Folder) -> io::Result<()> {
-    let (names, to) = (needed_by(file)?, folder_beside(file));
-    if names.is_empty() {
-        return Ok(());
+    let to = folder_beside(file);
+    for name in needed_by(file)? {
+        files::confirm(&to, name).or_else(|_| files::copy(from, &to, name))?;
     }
-    fs::create_dir_all(to.path())?;
-    for name in names.into_iter().filter(|it| to.read(*it).is_err()) {
-        let path = to.path_of(name);
-        durable::replace(&path, &path.with_extension("tmp"), &read(from, name)?)?;
-    }
-    sync_directory(directory_of(file))
+    Ok(())
 }

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use holdfast_engine::digest::Digest;
 use holdfast_engine::keyspace::Replacement;
 use holdfast_engine::values::encodings::Encodings;
+use holdfast_formats::rdb::{Part, Refused};
 use holdfast_wal::uncached::ReadOnce;
 
 use super::aux_fields::AuxFields;
@@ -115,6 +116,32 @@ pub(crate) fn load(
     into.put_format_level(read.aux.format_level);
     read.aux.put(&mut into)?;
     Ok((into, read.position))
+}
+
+/// Like [`load`], for some keys and no other state. It builds no other value.
+///
+/// # Errors
+/// The snapshot is corrupt or incomplete.
+pub(crate) fn load_some(
+    path: &Path,
+    is_wanted: &dyn Fn(&[u8]) -> bool,
+    mut into: Replacement,
+) -> Result<(Replacement, LogPosition), InstallError> {
+    let file = File::open(path)?;
+    let size = file.metadata()?.len();
+    let mut decoder = Decoder::new(ReadOnce::new(file), size, &into.keyspace().encodings)?;
+    while let Some(prefix) = decoder.next_key(None)? {
+        if is_wanted(&decoder.key().1.key) {
+            let value = decoder.read_value(prefix)?;
+            let (database, record) = decoder.key();
+            let arriving = super::decode_key(&into.keyspace().access, database, record, value)?;
+            into.provide_database(arriving.database());
+            super::put(&mut into, arriving)?;
+        } else {
+            decoder.read_parts(&mut |_: Part<'_>| Ok::<(), Refused>(()))?;
+        }
+    }
+    Ok((into, decoder.end_file(size)?.position))
 }
 
 fn threads_count_max() -> usize {

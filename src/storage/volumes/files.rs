@@ -1,4 +1,5 @@
-//! Writes, links and removes the files of a folder of volumes: that of the data directory, or of the history.
+//! Writes, links and removes the files of a folder of volumes: that of the data directory, of the history, or
+//! beside an export.
 //!
 //! A file gets its name only after it is synced and read back, since it may soon be the only copy of its entries.
 
@@ -19,8 +20,8 @@ use crate::storage::snapshot::files::{self, remove_if_exists};
 
 /// A file is synced at this interval, because a sync of the log waits behind pending writes to the same disk.
 const SYNC_INTERVAL_BYTES: usize = 1 << 20;
-/// The file that is being written. A folder has one writer at a time.
-const UNFINISHED: &str = "volume.tmp";
+/// The extension of a file that is being written or received.
+const UNFINISHED: &str = "tmp";
 
 /// How Raft finds, checks and stores the volumes that it transfers.
 pub(crate) const TRANSFER_FILES: VolumeFiles = VolumeFiles {
@@ -63,7 +64,7 @@ pub(crate) fn check(path: &Path, name: VolumeName) -> io::Result<()> {
 }
 
 /// Succeeds if the folder has an intact file of this volume, which is then durable.
-pub(super) fn confirm(folder: &Folder, name: VolumeName) -> io::Result<()> {
+pub(crate) fn confirm(folder: &Folder, name: VolumeName) -> io::Result<()> {
     let path = folder.path_of(name);
     check(&path, name)?;
     durable::sync(&File::open(path)?)?;
@@ -72,9 +73,9 @@ pub(super) fn confirm(folder: &Folder, name: VolumeName) -> io::Result<()> {
 
 pub(super) fn write(folder: &Folder, name: VolumeName, bytes: &[u8]) -> io::Result<()> {
     holdfast_wal::create_directory(folder.path())?;
-    let unfinished = folder.path().join(UNFINISHED);
+    let unfinished = folder.path_of(name).with_extension(UNFINISHED);
     let write = || {
-        // A crash may have left a link to another volume there.
+        // A crash may have left a link there.
         remove_if_exists(&unfinished)?;
         let staged = Staged::write_with(&unfinished, |file| fill(file, bytes))?;
         // Without the advice, the cached copy is checked.
@@ -95,13 +96,33 @@ fn fill(file: &mut File, bytes: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives a folder the volume of another, by a hard link or else by a copy. The caller syncs the folder.
+/// Reads a volume, and checks it.
+///
+/// # Errors
+/// It is missing or damaged. The error has its path.
+pub(crate) fn read(folder: &Folder, name: VolumeName) -> io::Result<Vec<u8>> {
+    folder
+        .read(name)
+        .map_err(|error| with_path(folder, name, &error))
+}
+
+pub(crate) fn with_path(folder: &Folder, name: VolumeName, error: &io::Error) -> io::Error {
+    let path = folder.path_of(name);
+    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}
+
+/// Gives a folder the volume of another, checked before and after, and durable.
+pub(crate) fn copy(source: &Folder, target: &Folder, name: VolumeName) -> io::Result<()> {
+    write(target, name, &read(source, name)?)
+}
+
+/// Like [`copy`], by a hard link if that is possible. The caller syncs the folder.
 pub(crate) fn link(source: &Folder, target: &Folder, name: VolumeName) -> io::Result<()> {
-    let unfinished = target.path().join(UNFINISHED);
+    let unfinished = target.path_of(name).with_extension(UNFINISHED);
     remove_if_exists(&unfinished)?;
     match fs::hard_link(source.path_of(name), &unfinished) {
         Ok(()) => fs::rename(unfinished, target.path_of(name)),
-        Err(_) => write(target, name, &source.read(name)?),
+        Err(_) => copy(source, target, name),
     }
 }
 
@@ -118,6 +139,11 @@ pub(crate) fn remove_unfinished(folder: &Folder) -> io::Result<()> {
     if !folder.path().is_dir() {
         return Ok(());
     }
-    let mut names = [UNFINISHED].into_iter().chain(VolumeFiles::UNFINISHED);
-    names.try_for_each(|it| remove_if_exists(&folder.path().join(it)))
+    for entry in fs::read_dir(folder.path())? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|it| it == UNFINISHED) {
+            remove_if_exists(&path)?;
+        }
+    }
+    Ok(())
 }

@@ -126,6 +126,31 @@ fn a_restart_makes_the_volumes_of_the_log_again_and_finds_those_of_a_snapshot() 
 }
 
 #[test]
+fn a_running_node_makes_a_lost_volume_again_from_its_log() {
+    let (host, mut client, sale) = node_with_old_sale(Host::new("true"), &[NO_HISTORY]);
+    let mut known = Vec::new();
+    // First from the log alone, and then from the older of two snapshots.
+    for prefix in ["first", "second"] {
+        pay_many(&mut client, prefix);
+        await_short_journal(&mut client);
+        save(&mut client);
+        let mut new = volumes_in(&host, "data");
+        new.retain(|it| !known.contains(it));
+        let intact = [&new[0], &new[1]].map(|it| fs::read(it).expect("a volume"));
+        fs::remove_file(&new[0]).expect("removed");
+        flip(&new[1], middle);
+        expect(&mut client, &[CHECK_OFTEN]);
+        for (file, bytes) in new.iter().zip(intact) {
+            eventually("it is made again", || {
+                fs::read(file).is_ok_and(|it| it == bytes)
+            });
+        }
+        known.extend(new);
+    }
+    sale.expect_known(&mut client);
+}
+
+#[test]
 fn a_follower_far_behind_and_a_new_member_get_the_volumes_with_the_snapshot() {
     let repairs = "--holdfast-self-repair yes";
     let [leader, _other, mut lagging] = cluster(&options(&[SHORT_LOG, repairs]));

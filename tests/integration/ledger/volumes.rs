@@ -11,17 +11,17 @@ use super::travels::{FILES, ask_owner, transfer};
 use super::{JOURNAL_LENGTH, expect_parts, open_wallet};
 use crate::harness::{Client, Group, Host, deployment, eventually, expect, flip, names_in};
 
-fn options() -> Vec<&'static str> {
+pub(super) fn options() -> Vec<&'static str> {
     [&FILES[..], &SMALL_JOURNAL, &["--logfile", "server.log"]].concat()
 }
 
-fn start(mut host: Host) -> (Host, Client) {
+pub(super) fn start(mut host: Host) -> (Host, Client) {
     host.put("files/empty", "");
     let client = host.start(&options());
     (host, client)
 }
 
-fn copy_folder(from: &Host, to: &Host, folder: &str) {
+pub(super) fn copy_folder(from: &Host, to: &Host, folder: &str) {
     for name in names_in(&from.path(folder)) {
         let name = format!("{folder}/{name}");
         if from.path(&name).is_dir() {
@@ -35,7 +35,7 @@ fn copy_folder(from: &Host, to: &Host, folder: &str) {
 }
 
 /// A node whose `files` has the exports `out.rdb` and `out` of a ledger with volumes, and of another key.
-fn exported() -> (Host, OldSale) {
+pub(super) fn exported() -> (Host, OldSale) {
     let (source, mut client) = start(Host::new("true"));
     let sale = OldSale::book(&mut client);
     expect(&mut client, &[("SET other 1", "OK")]);
@@ -64,40 +64,6 @@ fn an_import_takes_the_volumes_beside_an_export_or_a_dump() {
     let dump = fs::read(source.path("data/dump.rdb")).expect("it was saved");
     fs::write(target.path("files/out.rdb"), dump).expect("written");
     sale.expect_known(&mut target.start(&["--import", "files/out.rdb"]));
-}
-
-#[test]
-fn an_import_that_lacks_a_volume_changes_nothing() {
-    let (source, _) = exported();
-    let (target, mut client) = start(Host::new("true"));
-    copy_folder(&source, &target, "files");
-    let file = volumes_in(&target, "files").pop().expect("a volume");
-    let name = file.file_name().and_then(|it| it.to_str()).expect("a name");
-    let mut expect_refusal = |mode: &str, keys: &str| {
-        let info = transfer(&mut client, &format!("HOLDFAST IMPORT out.rdb {mode}"));
-        assert!(info.contains(name), "{mode}: {info}");
-        expect(&mut client, &[("KEYS *", keys), ("SET own 1", "OK")]);
-    };
-    flip(&file, |bytes| bytes.len() / 2);
-    expect_refusal("", "[]");
-    expect_refusal("REPLACE", "[own]");
-    fs::remove_file(&file).expect("removed");
-    expect_refusal("FLUSH", "[own]");
-
-    let mut new = Host::new("true");
-    copy_folder(&target, &new, "files");
-    let log = new.refusal(&["--import", "files/out.rdb"]);
-    assert!(log.contains(name), "{log}");
-}
-
-#[test]
-fn an_export_without_a_volume_writes_no_file() {
-    let (host, mut client) = start(Host::new("true"));
-    OldSale::book(&mut client);
-    flip(&volumes_in(&host, "data")[0], |bytes| bytes.len() / 2);
-    let info = transfer(&mut client, "HOLDFAST EXPORT out.rdb");
-    assert!(info.contains("cannot copy the volumes"), "{info}");
-    assert!(!host.path("files/out.rdb").exists());
 }
 
 #[test]
@@ -138,7 +104,6 @@ fn a_copy_stops_before_it_would_lack_old_entries() {
         expect(&mut client, &[(&follow, "OK")]);
         eventually("it is synced", || client.ask(JOURNAL_LENGTH) == "4");
         pay_many(&mut writer, "later");
-        primary.await_log("old entries in volumes, which replication cannot carry");
         early.await_log("old entries");
         let link = ("INFO replication", "master_link_status:down");
         expect_parts(&mut client, &[link]);
@@ -152,7 +117,7 @@ fn a_copy_stops_before_it_would_lack_old_entries() {
 }
 
 /// Two shards in strict mode. The first has the sale.
-fn shards_with_old_sale() -> ([Group; 2], OldSale) {
+pub(super) fn shards_with_old_sale() -> ([Group; 2], OldSale) {
     let waits = "--holdfast-move-freeze-max-ms 50000 --holdfast-backup-pause-max-ms 50000";
     let shards = deployment::<2>(&[options(), waits.split(' ').collect()].concat());
     let mut source = shards[0].client();
@@ -161,7 +126,7 @@ fn shards_with_old_sale() -> ([Group; 2], OldSale) {
     (shards, sale)
 }
 
-fn move_wallet(source: &mut Client) {
+pub(super) fn move_wallet(source: &mut Client) {
     let slot = source.ask("CLUSTER KEYSLOT wallet");
     expect(source, &[(&format!("SHARD MOVE {slot} {slot} 2"), "OK")]);
 }
@@ -190,21 +155,6 @@ fn a_slot_takes_its_volumes_along_also_those_that_close_meanwhile() {
         let line = format!("LEDGER.GET wallet pay-{number}");
         expect_parts(&mut target, &[(&line, entry), (&line, &memo)]);
     }
-}
-
-#[test]
-fn a_slot_stays_while_one_of_its_volumes_is_damaged() {
-    let (shards, sale) = shards_with_old_sale();
-    let file = &volumes_in(&shards[0].hosts[0], "data")[0];
-    let middle = |bytes: &[u8]| bytes.len() / 2;
-    flip(file, middle);
-    let [mut source, mut target] = shards.each_ref().map(Group::client);
-    move_wallet(&mut source);
-    shards[0].await_reply("SHARD STATUS", "cannot read the ledger volume");
-    expect(&mut source, &[("EXISTS wallet", "1")]);
-    flip(file, middle);
-    eventually("it moves", || target.ask("EXISTS wallet") == "1");
-    sale.expect_known(&mut target);
 }
 
 #[test]

@@ -72,6 +72,28 @@ def test_a_redis_replica_has_a_ledger_that_works_when_it_is_imported(scene, file
     assert source.log_path.read_text().count("a replica requested a synchronization") == 1
 
 
+def test_a_redis_replica_follows_without_the_volumes_and_never_takes_over(scene, files, stack):
+    source = scene.node("--holdfast-ledger-journal-bytes", "4kb")
+    redis = stack.enter_context(Node("redis-server", next(scene.numbers), mode="volatile", directory=files / "redis"))
+    redis.call("REPLICAOF", "127.0.0.1", source.port)
+    wait_for(lambda: redis.info()["master_link_status"] == "up", "the full sync")
+    entry = open_wallet(source.call)
+    for number in range(150):
+        source.call("LEDGER.TRANSFER", "wallet", number, "bank", "bob", "1")
+    volume = wait_for(lambda: next(source.directory.glob("volumes/*.vol"), None), "a volume")
+    assert source.call("LEDGER.WRITEOFF", "wallet", volume.stem) == 1
+    source.call("SET", "session", "ann")
+    wait_for(lambda: redis.call("GET", "session") == "ann", "the stream")
+    assert f"LEDGER.WRITEOFF wallet {volume.stem}" in doctor.said("history", source.directory, "--audit").replace('"', "")
+    with pytest.raises(ReplyError, match="lacks the volumes"):
+        source.call("FAILOVER", "TO", "127.0.0.1", redis.port)
+    redis.call("SAVE")
+    copy = scene.node("--import", redis.directory / "dump.rdb", "--allow-loss")
+    assert (copy.call(*PAYMENT), copy.call("LEDGER.BALANCE", "wallet", "bob")) == (entry, "150.00")
+    with pytest.raises(ReplyError, match="repeating cannot help"):
+        copy.call("LEDGER.STATEMENT", "wallet", "ann")
+
+
 def test_a_copy_by_replicaof_releases_holds_only_after_its_promotion(scene):
     source, copy = scene.node(), scene.node()
     copy.call("REPLICAOF", "127.0.0.1", source.port)

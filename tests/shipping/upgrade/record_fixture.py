@@ -98,7 +98,7 @@ BLESS CLEAR @:amount NO-EVICT
 ACL SETUSER @-user on nopass ~* +@json +saddex +xnack +ft.aggregate +incrbydecimal db=0,2
 ACL SETUSER @-teller on nopass ~* +@transaction -assert (~account:* +atomic)
 ACL SETUSER @-shop on nopass ~wallet +@ledger -ledger.set
-ACL SETUSER @-keeper on nopass ~wallet +ledger.drop +ledger.restore +ledger.volume +ledger.reverse +ledger.find +ledger.entries
+ACL SETUSER @-keeper on nopass ~wallet +ledger.drop +ledger.restore +ledger.volume +ledger.writeoff +ledger.reverse +ledger.find +ledger.entries
 """
 LEDGER_WRITES = f"""
 LEDGER.OPEN @:wallet bank EUR DECIMALS 3 OVERDRAFT UNLIMITED
@@ -280,7 +280,12 @@ def write(cluster, server):
     for _ in range(20):
         follower("SET", "in-snapshot", "one")
         time.sleep(1)
-    follower("LEDGER.VOLUME", "logged:wallet", min(cluster.directory(1).glob("volumes/*.vol")).read_bytes().decode("latin-1"))
+    # Each ledger's oldest volume becomes a gap, and the leader or LEDGER.VOLUME takes it back.
+    for ledger in ("saved:wallet", "logged:wallet"):
+        member = follower("ZRANGE", f"hf-ledger:{{{ledger}}}:volumes", 0, 0)[0].encode("latin-1")
+        volume = next(it for it in cluster.directory(1).glob("volumes/*.vol") if it.read_bytes()[8:56] == member)
+        assert follower("LEDGER.WRITEOFF", ledger, volume.stem) == 1
+        follower("LEDGER.VOLUME", ledger, volume.read_bytes().decode("latin-1"))
     # A failover with a command in flight makes the follower resolve its connection.
     follower.socket.sendall(b"BLPOP absent 0\r\n")
     cluster.kill(1)

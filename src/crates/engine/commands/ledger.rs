@@ -40,6 +40,7 @@ pub const COMMANDS: &[Command<Handler>] = &[
     reading(read::SCAN),
     reading(history::ENTRIES),
     privileged(of_ledger(history::VOLUME)).keys(&[KeySpec::UPDATE]),
+    audited(history::WRITEOFF).keys(&[KeySpec::UPDATE]),
     audited(whole::DROP).keys(&[KeySpec::REMOVE]),
     audited(whole::RESTORE).keys(&[KeySpec::UPDATE]),
 ];
@@ -60,7 +61,7 @@ const fn like_set(command: Command<Handler>) -> Command<Handler> {
     privileged(writing(command)).implies(Implied::LedgerSet)
 }
 
-/// These take entries out of the journal, so only the audit trail can say who has sent them.
+/// These take entries out of the ledger, so only the audit trail can say who has sent them.
 const fn audited(command: Command<Handler>) -> Command<Handler> {
     privileged(of_ledger(command)).flags(Flags::AUDITED)
 }

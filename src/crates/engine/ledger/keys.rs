@@ -63,10 +63,17 @@ impl<'a> Name<'a> {
         key
     }
 
+    /// See [`import_mark_key`].
+    fn import_mark_key(self) -> KeyName {
+        let mut key = self.key_start();
+        key.extend_from_slice_copy(b"importing");
+        key
+    }
+
     /// All keys that it may have. The head is the last.
     pub(super) fn keys(self) -> impl Iterator<Item = KeyName> {
         let parts = Part::all().map(move |part| self.key(part));
-        parts.chain([self.head_key()])
+        parts.chain([self.import_mark_key(), self.head_key()])
     }
 
     /// The second colon keeps the keys of `{a}` apart from those of `a`.
@@ -87,6 +94,12 @@ impl<'a> Name<'a> {
 #[must_use]
 pub fn journal_key(ledger: &[u8]) -> Option<Vec<u8>> {
     Some(Name::new(ledger).ok()?.key(Part::Journal).to_vec())
+}
+
+/// The key that an import sets before a ledger's first key, and deletes after its last one, which is the head.
+#[must_use]
+pub fn import_mark_key(ledger: &[u8]) -> Option<Vec<u8>> {
+    Some(Name::new(ledger).ok()?.import_mark_key().to_vec())
 }
 
 /// All keys that a ledger may have. `None` if no ledger can have this name.
@@ -125,6 +138,15 @@ pub fn owner_of(key: &[u8]) -> Option<&[u8]> {
         [b':', name @ ..] | [b'{', name @ .., b'}'] => Some(name),
         _ => None,
     }
+}
+
+/// Whether a key is one of this ledger, or is staged to become one.
+#[must_use]
+pub fn is_key_of(ledger: &[u8], key: &[u8]) -> bool {
+    let start = key
+        .windows(KEY_PREFIX.len())
+        .position(|it| it == KEY_PREFIX);
+    key == ledger || start.is_some_and(|at| owner_of(&key[at..]) == Some(ledger))
 }
 
 /// Whether a key may list the volumes of a ledger, even of a staged one.

@@ -1,37 +1,46 @@
-//! The volumes that the keys of ledgers list.
+//! The volumes that the keys of ledgers list. Nothing requires the file of a gap, so most functions leave gaps out.
 
-use holdfast_formats::Element;
+use std::vec;
+
 use holdfast_formats::rdb::StreamId;
 use holdfast_ledger::Part;
-use holdfast_ledger::volume::{Volume, VolumeName};
+use holdfast_ledger::volume::{Listed, Volume, VolumeName};
 
 use super::keys::Name;
 use crate::keyspace::{DatabaseIndex, Keyspace};
-use crate::value::{Collection as _, ValueRef};
+use crate::value::{Collection as _, Value, ValueRef};
 use crate::values::direction::Direction;
+use crate::values::encodings::Encodings;
 use crate::values::sorted_set::SortedSet;
 
 /// The volumes that any key lists, even one that is staged for a slot move or a restore. Sorted.
 #[must_use]
 pub fn named_by(keyspace: &Keyspace) -> Vec<VolumeName> {
-    names_in(keyspace, keyspace.volume_lists())
+    let lists = keyspace.volume_lists();
+    sorted_names(lists.flat_map(|(database, key)| listed_at(keyspace, database, key)))
 }
 
-/// The same without the staged keys, whose volumes may not have arrived yet.
+/// The same without the keys that are staged or being imported, whose volumes may not have arrived yet.
 #[must_use]
 pub fn of_all_ledgers(keyspace: &Keyspace) -> Vec<VolumeName> {
-    let lists = keyspace.volume_lists().filter(|(database, key)| {
-        database.0 < keyspace.served_databases_count() && super::owner_of(key).is_some()
-    });
-    names_in(keyspace, lists)
+    sorted_names(all_listed(keyspace).map(|it| it.2))
 }
 
-fn names_in<'a>(
-    keyspace: &Keyspace,
-    lists: impl Iterator<Item = (DatabaseIndex, &'a [u8])>,
-) -> Vec<VolumeName> {
-    let volumes = lists.flat_map(|(database, key)| listed_at(keyspace, database, key));
-    let mut names: Vec<_> = volumes.map(|it| it.name()).collect();
+/// The volumes and gaps of those ledgers, each with its ledger.
+pub fn all_listed(keyspace: &Keyspace) -> impl Iterator<Item = (DatabaseIndex, &[u8], Listed)> {
+    let ledgers = keyspace.volume_lists().filter_map(|(database, key)| {
+        let name = super::owner_of(key)?;
+        let is_served = database.0 < keyspace.served_databases_count();
+        (is_served && !super::is_arriving(keyspace, database, name))
+            .then_some((database, name, key))
+    });
+    ledgers.flat_map(|(database, name, key)| {
+        listed_at(keyspace, database, key).map(move |it| (database, name, it))
+    })
+}
+
+fn sorted_names(listed: impl Iterator<Item = Listed>) -> Vec<VolumeName> {
+    let mut names: Vec<_> = required(listed).map(|it| it.name()).collect();
     names.sort_unstable();
     names.dedup();
     names
@@ -40,23 +49,49 @@ fn names_in<'a>(
 /// The volumes of a ledger, oldest first.
 #[must_use]
 pub fn of_ledger(keyspace: &Keyspace, database: DatabaseIndex, ledger: &[u8]) -> Vec<Volume> {
+    required(with_gaps_of(keyspace, database, ledger).into_iter()).collect()
+}
+
+/// The same with its gaps.
+#[must_use]
+pub fn with_gaps_of(keyspace: &Keyspace, database: DatabaseIndex, ledger: &[u8]) -> Vec<Listed> {
     let key = Name::new(ledger).map(|it| it.key(Part::Volumes));
-    key.map_or_else(|_| Vec::new(), |it| listed_at(keyspace, database, &it))
+    key.map_or_default(|it| listed_at(keyspace, database, &it).collect())
 }
 
 /// The volumes that a key and its value list, oldest first. Only keys for which [`super::is_volume_list`] holds have any.
 #[must_use]
 pub fn listed_in(key: &[u8], value: ValueRef<'_>) -> Vec<Volume> {
+    required(with_gaps_in(key, value).into_iter()).collect()
+}
+
+/// The same with its gaps.
+#[must_use]
+pub fn with_gaps_in(key: &[u8], value: ValueRef<'_>) -> Vec<Listed> {
     let list = SortedSet::of(value).filter(|_| super::is_volume_list(key));
     let members = list
         .into_iter()
         .flat_map(|it| it.range(0..it.len(), Direction::Forward));
-    members.filter_map(volume_of).collect()
+    members.filter_map(Listed::parse).collect()
 }
 
-fn listed_at(keyspace: &Keyspace, database: DatabaseIndex, key: &[u8]) -> Vec<Volume> {
+/// In a list that is not stored yet, puts a gap in place of a volume, or the other way round.
+pub fn toggle_in(list: &mut Value, listed: Listed, encodings: &Encodings) {
+    if let Value::SortedSet(set) = list
+        && let Some(score) = set.remove(&listed.member())
+    {
+        set.insert(&listed.toggled().member(), score, encodings);
+    }
+}
+
+fn required(listed: impl Iterator<Item = Listed>) -> impl Iterator<Item = Volume> {
+    listed.filter(|it| !it.is_gap).map(|it| it.volume)
+}
+
+fn listed_at(keyspace: &Keyspace, database: DatabaseIndex, key: &[u8]) -> vec::IntoIter<Listed> {
     let entry = keyspace.stored(database, keyspace.key(key));
-    entry.map_or_else(Vec::new, |it| listed_in(key, it.value()))
+    let listed = entry.map_or_default(|it| with_gaps_in(key, it.value()));
+    listed.into_iter()
 }
 
 /// The last entry that a volume has, if `key` is the journal of a ledger with volumes.
@@ -70,9 +105,6 @@ pub(crate) fn closed_through(
     let list = keyspace.stored(database, keyspace.key(&list));
     let list = list.filter(|_| *name.key(Part::Journal) == *key)?;
     let list = SortedSet::of(list.value())?;
-    Some(volume_of(list.at_rank(list.len().checked_sub(1)?)?)?.last)
-}
-
-fn volume_of((member, _): (Element<'_>, f64)) -> Option<Volume> {
-    Volume::from_bytes(&member.to_vec())
+    let last = Listed::parse(list.at_rank(list.len().checked_sub(1)?)?)?;
+    Some(last.volume.last)
 }

@@ -1,18 +1,66 @@
-//! Deletes or replaces a whole ledger, in one step.
+//! Deletes or replaces a whole ledger in one step, and keeps track of those that are not whole.
+
+use std::collections::BTreeSet;
 
 use holdfast_formats::Element;
-use holdfast_ledger::rules::{controls, payments, restoring};
-use holdfast_ledger::{Books, Date, LedgerError, Part, Routes, seals_in};
+use holdfast_ledger::rules::{closing, controls, payments, restoring};
+use holdfast_ledger::volume::{Listed, Volume, VolumeName};
+use holdfast_ledger::{Books, Date, LedgerError, Part, Routes, is_head_of, seals_in};
 
 use super::comparison::Comparison;
-use super::keys::Name;
-use super::{due_of, store, text_of};
+use super::keys::{Name, import_mark_key};
+use super::{due_of, store, text_of, volumes};
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
-use crate::keyspace::Expiry;
+use crate::keyspace::{DatabaseIndex, Expiry, Keyspace, Mode};
 use crate::notify::NotifyClasses;
-use crate::value::Collection as _;
+use crate::value::{Collection as _, ValueRef};
 use crate::values::hash::HashValue;
+
+/// Whether a key and its value are the head of a ledger.
+#[must_use]
+pub fn is_head(key: &[u8], value: ValueRef<'_>) -> bool {
+    due_of(value).is_some() && text_of(value).is_some_and(|it| is_head_of(key, it))
+}
+
+/// Whether an import has brought only a part of a ledger. It has no head then, so it takes no call.
+#[must_use]
+pub fn is_arriving(keyspace: &Keyspace, database: DatabaseIndex, name: &[u8]) -> bool {
+    let stored = |key: &[u8]| keyspace.stored(database, keyspace.key(key));
+    import_mark_key(name).is_some_and(|it| stored(&it).is_some())
+        && !stored(name).is_some_and(|it| is_head(name, it.value()))
+}
+
+/// Makes gaps of those of these volumes that the ledger lists. Returns how many were none before.
+pub(crate) fn write_off(
+    context: &mut WriteContext<'_>,
+    name: &[u8],
+    lost: &BTreeSet<VolumeName>,
+) -> Result<i64, LedgerError> {
+    let mut listed = volumes::with_gaps_of(context.keyspace, context.database, name);
+    listed.retain(|it| !it.is_gap && lost.contains(&it.volume.name()));
+    for &it in &listed {
+        store::run(context, name, |books, update| {
+            closing::toggle(books, update, it)
+        })?;
+    }
+    Ok(listed.len() as i64)
+}
+
+/// Ends the gap of a volume that has arrived, if there is one. A replay and the target of a slot move get the fact.
+pub(crate) fn take_back(context: &mut WriteContext<'_>, name: &[u8], volume: Volume) {
+    let (keyspace, database) = (&*context.keyspace, context.database);
+    if keyspace.mode() == Mode::Execute
+        && database.0 < keyspace.served_databases_count()
+        && let listed = volumes::with_gaps_of(keyspace, database, name)
+        && let Some(&gap) = listed.iter().find(|it| it.is_gap && it.volume == volume)
+    {
+        // The volume may be for the restore of a ledger that is broken.
+        drop(store::run(context, name, |books, update| {
+            closing::toggle(books, update, gap)
+        }));
+    }
+}
 
 /// Deletes what there is of a ledger, even if it is broken. Returns whether there was anything.
 pub(crate) fn delete(context: &mut WriteContext<'_>, name: &[u8]) -> Result<bool, CommandError> {
@@ -72,6 +120,7 @@ pub(crate) fn restore(
     }
     let comparison = Comparison::take(context.keyspace);
     let records = || comparison.records(&context.looking(), live, staged);
+    let listed = volumes::with_gaps_of(context.keyspace, context.database, name);
     let compare = |books: &Books<'_>| {
         books.verify_all()?;
         let head = context.keyspace.stored(context.database, context.key(name));
@@ -79,12 +128,14 @@ pub(crate) fn restore(
         Ok((
             later_ids(context, records(), staged, books)?,
             restoring::forgotten_since(books, head),
+            restoring::older_volumes(books, &listed)?,
         ))
     };
-    let (later_ids, forgotten) = match store::read_staged(&context.looking(), staged, compare) {
-        Err(LedgerError::NoLedger) => Err(LedgerError::NothingStaged),
-        compared => compared,
-    }?;
+    let (later_ids, forgotten, older) =
+        match store::read_staged(&context.looking(), staged, compare) {
+            Err(LedgerError::NoLedger) => Err(LedgerError::NothingStaged),
+            compared => compared,
+        }?;
     let table = |name: Name<'_>, part| {
         context
             .keyspace
@@ -117,6 +168,7 @@ pub(crate) fn restore(
             context.log(&[b"RENAME", from.bytes, to.bytes]);
         }
     }
+    keep_history(context, name, &older, &listed)?;
     for times in forgotten {
         store::run(context, name, |books, update| {
             restoring::forget(books, update, times)
@@ -134,6 +186,22 @@ pub(crate) fn restore(
         }
     }
     Ok(Undone { voided, seals })
+}
+
+/// Lists the `older` volumes, and writes off what the replaced ledger had `listed` as a gap.
+fn keep_history(
+    context: &mut WriteContext<'_>,
+    name: &[u8],
+    older: &[Listed],
+    listed: &[Listed],
+) -> Result<(), LedgerError> {
+    for &it in older {
+        store::run(context, name, |books, update| {
+            restoring::keep(books, update, it)
+        })?;
+    }
+    let gaps = listed.iter().filter(|it| it.is_gap);
+    write_off(context, name, &gaps.map(|it| it.volume.name()).collect()).map(drop)
 }
 
 fn keep_routes(

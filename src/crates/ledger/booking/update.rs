@@ -22,7 +22,7 @@ use crate::format::occasion::Occasion;
 use crate::format::order::Booking;
 use crate::format::part::Part;
 use crate::format::record::{Call, OpenHold, Record};
-use crate::format::volume::Volume;
+use crate::format::volume::{Listed, Volume};
 
 /// An update that has needed more memory does not keep it for the next.
 const KEPT_BYTES_MAX: usize = 16 << 10;
@@ -241,6 +241,13 @@ impl Update {
             &volume.to_bytes(),
             Action::Score(earlier_count.cast_signed()),
         );
+    }
+
+    /// Lists a gap in place of its volume, or the other way round.
+    pub(crate) fn relist(&mut self, listed: Listed) {
+        let score = Action::Score(listed.earlier_count.cast_signed());
+        self.edit(Part::Volumes, &listed.member(), score);
+        self.remove(Part::Volumes, &listed.toggled().member());
     }
 
     /// Lists a volume, and moves the journal's first entries into it.

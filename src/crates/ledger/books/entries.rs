@@ -8,7 +8,6 @@ mod reader;
 mod recall;
 mod search;
 
-use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
 
 pub use reader::{EntryReader, ReadError};
@@ -21,7 +20,7 @@ use crate::books::{Books, broken};
 use crate::error::LedgerError;
 use crate::format::journal::{BlockWriter, Stored};
 use crate::format::part::Part;
-use crate::format::volume::Volume;
+use crate::format::volume::{Listed, Volume};
 use recall::Findings;
 use search::Hits;
 
@@ -77,10 +76,11 @@ impl<'a, 'k> AllEntries<'a, 'k> {
     }
 
     fn volume(&self, at: usize) -> Option<Volume> {
-        match self.volumes?.at_rank(at)?.0 {
-            Element::Text(bytes) => Volume::from_bytes(bytes),
-            Element::Integer(_) => None,
-        }
+        Some(self.listed(at)?.volume)
+    }
+
+    fn listed(&self, at: usize) -> Option<Listed> {
+        Listed::parse(self.volumes?.at_rank(at)?)
     }
 
     /// The last entry and the count of half of what the journal may hold, if it holds more and its consumers can spare them.

@@ -17,7 +17,7 @@ use crate::format::part::GENERATIONS_MAX;
 use crate::format::record::{Ending, Record};
 use crate::format::route::Route;
 use crate::format::spelling::UuidText;
-use crate::format::volume::Volume;
+use crate::format::volume::{Listed, Volume};
 
 #[derive(Debug)]
 pub(crate) enum Fact<'a> {
@@ -54,6 +54,8 @@ pub(crate) enum Fact<'a> {
     Seal(Date),
     /// The open holds are listed by their accounts from now on.
     IndexHolds,
+    /// A volume is written off, or taken back.
+    Relist(Listed),
 }
 
 /// What the leader has worked out for a booking, from its clock or from entries that another node may have on disk.
@@ -102,6 +104,7 @@ impl<'a> Fact<'a> {
                 | Self::Convert
                 | Self::Close(..)
                 | Self::IndexHolds
+                | Self::Relist(Listed { is_gap: false, .. })
         )
     }
 
@@ -180,6 +183,11 @@ impl<'a> Fact<'a> {
                 writer.number(day.number());
             }
             Self::IndexHolds => writer.number(b'i'),
+            Self::Relist(listed) => {
+                writer.number(b'g');
+                writer.text(&listed.member());
+                writer.number(listed.earlier_count);
+            }
         }
     }
 
@@ -223,6 +231,7 @@ impl<'a> Fact<'a> {
             b'x' => Self::Revoke(Route::read(reader)?),
             b'd' => Self::Seal(Date::of_number(reader.number()?)?),
             b'i' => Self::IndexHolds,
+            b'g' => Self::Relist(Listed::of_member(reader.text()?, reader.number()?)?),
             _ => return None,
         })
     }

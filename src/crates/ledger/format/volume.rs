@@ -4,14 +4,15 @@
 //! the file from the entries that a fact has closed, or from the bytes that `LEDGER.VOLUME` has logged. So a
 //! log can always make its volumes again, and only a snapshot needs the files that it names.
 //!
-//! Invariant: the listed volumes and the journal follow each other without a gap. Entries can be missing only
-//! before the first of them.
+//! Invariant: the listed volumes and the journal follow each other directly. Entries can be unlisted only before the
+//! first of them. A volume of which no copy is left stays listed, as a *gap*.
 
 mod file;
 
 use std::fmt;
 use std::str::FromStr;
 
+use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
 use twox_hash::XxHash3_128;
 
@@ -20,6 +21,9 @@ pub use file::{Builder, Bytes, Files, in_memory, verify};
 
 /// The command and effect that brings a volume from outside: `LEDGER.VOLUME ledger file`.
 pub const COMMAND: &[u8] = b"LEDGER.VOLUME";
+
+/// Follows the range in the member of a gap.
+const GAP_MARK: u8 = b'g';
 
 /// A range of entries. Each entry's check covers all earlier ones, so this stands for their contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,10 +61,10 @@ impl Volume {
         bytes.as_flattened().try_into().expect("six words")
     }
 
-    /// Parses a member of a ledger's list.
+    /// Parses a member of a ledger's list, also that of a gap.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let (words, []) = bytes.as_chunks() else {
+        let (words, [] | [GAP_MARK]) = bytes.as_chunks() else {
             return None;
         };
         let words = <[[u8; 8]; 6]>::try_from(words)
@@ -76,6 +80,50 @@ impl Volume {
             count: words[4],
             check: words[5],
         })
+    }
+}
+
+/// A volume as its ledger lists it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Listed {
+    /// Its range.
+    pub volume: Volume,
+    /// How many entries precede it.
+    pub earlier_count: u64,
+    /// It was written off, so nothing requires its file. A read still tries that.
+    pub is_gap: bool,
+}
+
+impl Listed {
+    /// Parses a member of the list, and its score.
+    #[must_use]
+    pub fn parse((member, score): (Element<'_>, f64)) -> Option<Self> {
+        match member {
+            Element::Text(bytes) => Self::of_member(bytes, score as u64),
+            Element::Integer(_) => None,
+        }
+    }
+
+    pub(crate) fn of_member(member: &[u8], earlier_count: u64) -> Option<Self> {
+        Some(Self {
+            volume: Volume::from_bytes(member)?,
+            earlier_count,
+            is_gap: member.len() > Volume::BYTES,
+        })
+    }
+
+    /// Its member of the list.
+    #[must_use]
+    pub fn member(&self) -> Vec<u8> {
+        let range = self.volume.to_bytes().into_iter();
+        range.chain(self.is_gap.then_some(GAP_MARK)).collect()
+    }
+
+    /// The gap of a volume, or the volume of a gap.
+    #[must_use]
+    pub const fn toggled(mut self) -> Self {
+        self.is_gap = !self.is_gap;
+        self
     }
 }
 

@@ -67,6 +67,10 @@ pub fn words_of_fact(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
         Fact::Convert => add(&[b"CONVERT"]),
         Fact::Close(last, _) => add(&[b"CLOSE-VOLUME", last.to_string().as_bytes()]),
         Fact::Prepend(volume, _) => add(&[b"ADD-VOLUME", volume.name().to_string().as_bytes()]),
+        Fact::Relist(it) => {
+            let verb = if it.is_gap { "WRITEOFF" } else { "TAKE-BACK" };
+            add(&[verb.as_bytes(), it.volume.name().to_string().as_bytes()]);
+        }
     }
     if !now.user.is_empty() {
         add(&[b"USER", now.user]);

@@ -1,4 +1,4 @@
-//! The rule by which the doctor adds the volumes of an archive.
+//! The changes of a list of volumes that come from outside: those of an archive, and gaps.
 
 use holdfast_formats::rdb::StreamId;
 
@@ -8,7 +8,7 @@ use crate::books::Books;
 use crate::books::entries::AllEntries;
 use crate::error::LedgerError;
 use crate::format::fact::Fact;
-use crate::format::volume::Volume;
+use crate::format::volume::{Listed, Volume};
 
 /// Puts a volume before the oldest entry, which the caller expects to be `next`, or none.
 pub fn prepend(
@@ -30,4 +30,10 @@ pub fn prepend(
             "the volume does not end where the ledger's entries begin",
         )),
     }
+}
+
+/// Writes off a volume that the ledger lists, or takes back a gap.
+pub fn toggle(books: &Books<'_>, update: &mut Update, listed: Listed) -> Result<(), LedgerError> {
+    books.check_exists()?;
+    booking::book(books, update, &Fact::Relist(listed.toggled()))
 }

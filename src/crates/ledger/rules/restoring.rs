@@ -1,4 +1,5 @@
-//! What a restored ledger takes over from the one that it replaces, so that no id gets a second outcome and no user an old route.
+//! What a restored ledger takes over from the one that it replaces, so that no id gets a second outcome, no user an old route,
+//! and no older entry is lost.
 
 use std::collections::BTreeSet;
 
@@ -7,6 +8,7 @@ use uuid::Uuid;
 use crate::booking;
 use crate::booking::update::Update;
 use crate::books::Books;
+use crate::books::entries::AllEntries;
 use crate::books::routes::Routes;
 use crate::error::LedgerError;
 use crate::format::codec::Reader;
@@ -16,6 +18,7 @@ use crate::format::head::Head;
 use crate::format::part::Part;
 use crate::format::record::Record;
 use crate::format::route::Route;
+use crate::format::volume::Listed;
 use crate::format::{id, spelling};
 
 /// The ranges of ids that only the replaced ledger has forgotten, if that has a head.
@@ -55,6 +58,35 @@ pub fn require_routes(books: &Books<'_>, update: &mut Update) -> Result<(), Ledg
         true => Ok(()),
         false => booking::book(books, update, &Fact::Revoke(any)),
     }
+}
+
+/// The volumes of the replaced ledger that have entries from before all those of the restored one, newest first.
+/// They were imported from an archive after the restored moment.
+///
+/// # Errors
+/// They do not end where the restored entries begin.
+pub fn older_volumes(restored: &Books<'_>, listed: &[Listed]) -> Result<Vec<Listed>, LedgerError> {
+    let entries = AllEntries::of(restored)?;
+    let (missing_count, first) = (entries.missing_count(), entries.first());
+    // The entries of a ledger that was dropped and opened again are later.
+    let is_older = |it: &Listed| {
+        it.earlier_count < missing_count
+            && it.volume.first <= first.unwrap_or(restored.last_entry())
+    };
+    let older: Vec<_> = listed.iter().rev().copied().filter(is_older).collect();
+    let is_adjacent = |it: &Listed| it.earlier_count + it.volume.count == missing_count;
+    match older.first().is_none_or(is_adjacent) {
+        true => Ok(older),
+        false => Err(LedgerError::Conflict(
+            "the restore would lose entries that were imported from an archive; choose a moment after the journal's last trim",
+        )),
+    }
+}
+
+/// Lists one of them.
+pub fn keep(books: &Books<'_>, update: &mut Update, older: Listed) -> Result<(), LedgerError> {
+    let fact = Fact::Prepend(older.volume, older.earlier_count);
+    booking::book(books, update, &fact)
 }
 
 /// Whether the restored books lack an id, or still have it as a hold although that has ended.

@@ -81,6 +81,11 @@ fn end_of_stream(core: &Core, id: SessionId) -> Result<(&Replica, Position), &'s
             "FAILOVER to a Redis replica is not allowed during an import or in strict mode",
         );
     }
+    if replicas::has_volumes(core) {
+        return Err(
+            "FAILOVER target lacks the volumes of a ledger, which replication cannot carry",
+        );
+    }
     let replica = core
         .clients
         .sessions()

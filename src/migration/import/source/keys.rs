@@ -7,24 +7,22 @@ use holdfast_engine::clock::ClockRecord;
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::ledger::volumes;
+use holdfast_engine::ledger;
 use holdfast_engine::newer::Omitted;
 use holdfast_engine::pieces::{self, Checksum, SharedValue, Splitter, Step, Upload};
 use holdfast_engine::saved::{self, KeyPrefix};
-use holdfast_engine::state::Route;
 use holdfast_engine::value::Value;
 use holdfast_engine::values::ttls::Expiring as _;
 use holdfast_files::Opened;
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::{Compression, Content, DumpWriter, KeyRecord, RdbReader, Refused};
 
+use super::ledgers::is_import_mark;
 use super::{Batch, Purpose, Reader, SourceError, format_error};
 use crate::migration::import::item::Item;
 use crate::migration::import::modules::{KEY_METADATA, ModuleFilter, ModulePolicy};
 use crate::migration::import::shards;
-use crate::migration::import::volumes::Listed;
 use crate::platform::random;
-use crate::storage::export::volumes::ledger_listed_by;
 
 /// A key that is being read. It is held back until the fields that follow it have been read.
 pub(super) struct OpenKey {
@@ -213,7 +211,7 @@ impl Reader<'_> {
     /// Puts the TTLs of a fragment's elements into the log's time, and removes the expired ones. Returns
     /// whether the rest is to be imported.
     fn admit(
-        &self,
+        &mut self,
         path: &Path,
         key: &mut OpenKey,
         fragment: &mut Value,
@@ -229,7 +227,9 @@ impl Reader<'_> {
         if let Some(elements) = fragment.as_expiring() {
             elements.take_due(key.now_ms, usize::MAX);
         }
-        if key.record.expires_at_ms.is_some_and(|at| at <= key.now_ms) {
+        if key.record.expires_at_ms.is_some_and(|at| at <= key.now_ms)
+            || is_import_mark(&key.record.key)
+        {
             return Ok(false);
         }
         key.is_alive = true;
@@ -237,31 +237,20 @@ impl Reader<'_> {
         if master_slots.is_some_and(|it| !it.has_key(&key.record.key)) {
             return Ok(false);
         }
-        let Some(map) = &self.settings.slots else {
-            return Ok(true);
-        };
-        shards::check_key(path, key.database, &key.record.key, fragment.as_ref())?;
-        Ok(map.owns(hash_slot(&key.record.key)))
-    }
-
-    fn note_volumes(&mut self, database: u32, key: &[u8], part: &Value) -> Result<(), SourceError> {
-        let Some(ledger) = ledger_listed_by(key) else {
-            return Ok(());
-        };
-        if self.settings.route == Route::Replica {
-            return Err(SourceError::without_volumes(key));
+        let mut is_own = true;
+        if let Some(map) = &self.settings.slots {
+            shards::check_key(path, key.database, &key.record.key, fragment.as_ref())?;
+            is_own = map.owns(hash_slot(&key.record.key));
         }
-        let listed = volumes::listed_in(key, part.as_ref());
-        self.volumes.extend(listed.iter().map(|it| Listed {
-            database: DatabaseIndex(database),
-            ledger: ledger.to_vec(),
-            name: it.name(),
-        }));
-        Ok(())
+        // No shard begins an import that another one refuses.
+        if is_own || self.settings.is_for_all_shards() {
+            self.mark_gaps(path, &key.record.key, fragment)?;
+        }
+        Ok(is_own)
     }
 
     fn send_fragment(&mut self, key: &mut OpenKey, fragment: &Value) -> Result<(), SourceError> {
-        self.note_volumes(key.database, &key.record.key, fragment)?;
+        self.note_part(key.database, &key.record.key, fragment)?;
         let mut step = Step::Add;
         if key.sent.is_none() {
             step = Step::Begin;
@@ -295,7 +284,7 @@ impl Reader<'_> {
         }: OpenKey,
         value: &Value,
     ) -> Result<(), SourceError> {
-        self.note_volumes(database, &record.key, value)?;
+        self.note_part(database, &record.key, value)?;
         let digest = match self.purpose {
             Purpose::Import => {
                 let (index, of_value) = (DatabaseIndex(database), digest::of_value(value.as_ref()));
@@ -307,7 +296,8 @@ impl Reader<'_> {
         self.counts.keys += 1;
         let mut writer = DumpWriter::new(Compression::None);
         saved::write_value(value.as_ref(), writer.value()).expect("writing to memory cannot fail");
-        self.push(Item::Key {
+        let is_head = ledger::is_head(&record.key, value.as_ref());
+        let item = Item::Key {
             database,
             key: record.key,
             payload: writer.finish(),
@@ -316,6 +306,11 @@ impl Reader<'_> {
             idle_seconds: record.idle_seconds,
             frequency: record.frequency,
             digest,
-        })
+        };
+        if is_head {
+            self.ledgers.heads.push(item);
+            return Ok(());
+        }
+        self.push(item)
     }
 }

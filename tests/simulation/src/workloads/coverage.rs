@@ -41,7 +41,7 @@ const UNSENT: &[(&str, &str)] = &[
     ),
     (
         "It destroys what the other workloads judge",
-        "FLUSHALL; DEBUG; PFDEBUG; LEDGER.DROP; SHARD CLAIM; SHARD FORGET",
+        "FLUSHALL; DEBUG; PFDEBUG; LEDGER.DROP; LEDGER.WRITEOFF; SHARD CLAIM; SHARD FORGET",
     ),
     (
         "It lists the keys of all workloads, and takes no pattern",

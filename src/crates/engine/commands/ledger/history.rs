@@ -1,5 +1,7 @@
 //! The commands that carry a ledger's history, and the preparation of any command that may need its volumes.
 
+use std::collections::BTreeSet;
+
 use holdfast_ledger::rules::{closing, payments, reversals};
 use holdfast_ledger::{AllEntries, Books, Kind, LedgerError, Recall, Record, time_in, volume};
 use holdfast_resp::{Protocol, Reply};
@@ -14,7 +16,7 @@ use crate::context::{Caller, ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{DatabaseIndex, Keyspace};
-use crate::ledger::{due_of, store, whole};
+use crate::ledger::{due_of, store, volumes, whole};
 
 pub(super) const ENTRIES: Command<Handler> =
     Command::read("ledger.entries", Group::Module, entries)
@@ -43,6 +45,16 @@ pub(super) const VOLUME: Command<Handler> = Command::write(
     ],
 )
 .of_the_system();
+
+pub(super) const WRITEOFF: Command<Handler> =
+    Command::write("ledger.writeoff", Group::Module, write_off)
+        .arity(AtLeast(3))
+        .doc(
+            "0.9.0",
+            "O(N) with N volumes of the ledger",
+            "Accepts that no copy of some volumes is left, so that they block nothing else.",
+            &[LEDGER, Argument::string("volume").multiple()],
+        );
 
 /// Notes in [`Keyspace::ledger_recall`] which entries a command line needs that are not in memory. The line need
 /// not be well-formed.
@@ -171,6 +183,33 @@ fn add_volume(
     context.keyspace.volumes.add_received(volume, file.to_vec());
     context.changed_beside(context.key(name));
     context.log_with_substitutes(&[volume::COMMAND, name, file], Default::default);
+    whole::take_back(context, name, volume);
     reply.ok();
+    Ok(())
+}
+
+/// Replies with the number of volumes that were no gaps before.
+fn write_off(
+    context: &mut WriteContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    context.keyspace.require_level_ten("gaps in ledgers")?;
+    let name = args.next()?;
+    store::read(&context.looking(), name, |books| books.verify_all())?;
+    let listed = volumes::with_gaps_of(context.keyspace, context.database, name);
+    let listed: BTreeSet<_> = listed.iter().map(|it| it.volume.name()).collect();
+    let mut lost = BTreeSet::new();
+    while !args.is_done() {
+        let word = args.next()?;
+        let volume = String::from_utf8_lossy(word).parse().ok();
+        let unknown = || LedgerError::NoVolume(format!("{:.64}", word.escape_ascii().to_string()));
+        lost.insert(
+            volume
+                .filter(|it| listed.contains(it))
+                .ok_or_else(unknown)?,
+        );
+    }
+    reply.integer(whole::write_off(context, name, &lost)?);
     Ok(())
 }

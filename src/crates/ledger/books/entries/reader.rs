@@ -15,16 +15,30 @@ use crate::books::{Books, EDITED, broken};
 use crate::error::LedgerError;
 use crate::format::journal::{BlockWriter, Stored};
 use crate::format::part::Part;
-use crate::format::volume::{self, Files, Volume, VolumeFile, VolumeName};
+use crate::format::volume::{self, Files, Listed, VolumeFile, VolumeName};
 
 /// A volume is missing or damaged.
 #[derive(Debug, Error)]
-#[error("the volume {name} cannot be read: {source}")]
 pub struct ReadError {
     /// The volume.
     pub name: VolumeName,
     /// What is wrong with it.
     pub source: io::Error,
+    /// It was written off.
+    pub is_gap: bool,
+}
+
+impl fmt::Display for ReadError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { name, source, .. } = self;
+        match self.is_gap {
+            true => write!(
+                out,
+                "the volume {name} is lost and written off, and repeating cannot help"
+            ),
+            false => write!(out, "the volume {name} cannot be read: {source}"),
+        }
+    }
 }
 
 /// It shares the journal's memory, and sees no later change.
@@ -33,7 +47,7 @@ pub struct EntryReader {
     pub(super) end: (StreamId, u64),
     missing_count: u64,
     journal: Box<dyn Journal>,
-    volumes: Vec<Volume>,
+    volumes: Vec<Listed>,
     unwritten: Vec<Arc<Unwritten>>,
     decompressor: Decompressor<'static>,
 }
@@ -57,7 +71,8 @@ impl EntryReader {
     /// The ledger is broken.
     pub fn of(books: &Books<'_>) -> Result<Self, LedgerError> {
         let entries = AllEntries::of(books)?;
-        let volumes = entries.volumes().collect::<Option<_>>();
+        let volumes = (0..entries.volumes().len()).map(|at| entries.listed(at));
+        let volumes = volumes.collect::<Option<_>>();
         Ok(Self {
             end: (books.head.journal.last, books.head.journal.check),
             missing_count: entries.missing_count(),
@@ -83,7 +98,7 @@ impl EntryReader {
         after: StreamId,
         files: &dyn Files,
     ) -> Result<Vec<u8>, ReadError> {
-        let at = self.volumes.partition_point(|it| it.last <= after);
+        let at = self.volumes.partition_point(|it| it.volume.last <= after);
         if at == self.volumes.len() {
             return Ok(block_of(&*self.journal, after));
         }
@@ -110,8 +125,8 @@ impl EntryReader {
         files: &dyn Files,
     ) -> Result<Option<Stored<'static>>, ReadError> {
         let get = |entries: &dyn Journal| entries.entry(id).map(Stored::into_owned);
-        let at = self.volumes.partition_point(|it| it.last < id);
-        if self.volumes.get(at).is_none_or(|it| id < it.first) {
+        let at = self.volumes.partition_point(|it| it.volume.last < id);
+        if self.volumes.get(at).is_none_or(|it| id < it.volume.first) {
             return Ok(get(&*self.journal));
         }
         self.read(at, files, |source, decompressor| match source {
@@ -132,7 +147,11 @@ impl EntryReader {
     ) -> Result<Vec<Stored<'static>>, ReadError> {
         let mut hits = Hits::of(search);
         hits.scan(&*self.journal, StreamId::MIN);
-        for at in (0..self.volumes.partition_point(|it| it.first <= search.last())).rev() {
+        for at in (0..self
+            .volumes
+            .partition_point(|it| it.volume.first <= search.last()))
+            .rev()
+        {
             if hits.is_complete() {
                 break;
             }
@@ -153,7 +172,8 @@ impl EntryReader {
         files: &dyn Files,
         read: impl FnOnce(Source<'_>, &mut Decompressor<'_>) -> io::Result<T>,
     ) -> Result<T, ReadError> {
-        let (volume, name) = (self.volumes[at], self.volumes[at].name());
+        let Listed { volume, is_gap, .. } = self.volumes[at];
+        let name = volume.name();
         let open = |bytes| VolumeFile::open(bytes, Some(name)).map(Source::File);
         let unwritten = self.unwritten.iter().find(|it| it.volume == volume);
         let source = match unwritten.map(|it| &it.contents) {
@@ -162,7 +182,11 @@ impl EntryReader {
             None => files.open(name).and_then(open),
         };
         let result = source.and_then(|it| read(it, &mut self.decompressor));
-        result.map_err(|source| ReadError { name, source })
+        result.map_err(|source| ReadError {
+            name,
+            source,
+            is_gap,
+        })
     }
 }
 

@@ -13,10 +13,12 @@ use crate::format::order::{Booking, Kind};
 use crate::format::record::{Ending, Record};
 use crate::format::route::Route;
 use crate::format::spelling::UuidText;
+use crate::format::volume::Listed;
 
-const RECORDINGS: [&str; 2] = [
+const RECORDINGS: [&str; 3] = [
     include_str!("../../../../../tests/fixtures/release-0.8.0/facts.txt"),
     include_str!("../../../../../tests/fixtures/facts-level-10.txt"),
+    include_str!("../../../../../tests/fixtures/facts-of-gaps.txt"),
 ];
 
 /// Each pattern matches one of the values, and those after `never` match none. Together they must
@@ -80,6 +82,8 @@ fn every_kind_of_fact_is_recorded() {
             Fact::Revoke(_),
             Fact::Seal(_),
             Fact::IndexHolds,
+            Fact::Relist(Listed { volume: _, earlier_count: _, is_gap: true }),
+            Fact::Relist(Listed { is_gap: false, .. }),
         ] never Fact::Release(_, Ending::UsedUp) | Fact::Refuse(
             _,
             Record::Booked(..) | Record::Held(_) | Record::Captured { .. } | Record::Released { .. }

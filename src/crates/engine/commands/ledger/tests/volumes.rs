@@ -1,5 +1,7 @@
 //! Old entries leave memory, and every command still answers from them.
 
+mod gaps;
+
 use std::collections::BTreeMap;
 use std::io;
 
