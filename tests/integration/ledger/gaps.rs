@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::history::{OldSale, binary_client, volumes_in};
+use super::history::{OldSale, volumes_in};
 use super::travels::transfer;
 use super::volumes::{copy_folder, exported, move_wallet, options, shards_with_old_sale, start};
 use super::{book, expect_parts};
@@ -256,26 +256,12 @@ fn a_write_off_ends_every_alarm_and_a_volume_that_turns_up_reaches_every_node() 
 }
 
 #[test]
-fn a_redis_may_sync_without_the_volumes_but_no_backup_tool() {
+fn a_backup_tool_gets_no_dump_without_the_volumes() {
     let (host, mut client) = start(Host::new("true"));
     OldSale::book(&mut client);
-    for (option, sync, reply) in [
-        ("REPLCONF rdb-only 1", "PSYNC ? -1", "-ERR a ledger has"),
-        ("REPLCONF capa eof", "SYNC", "-ERR a ledger has"),
-        ("REPLCONF listening-port 1", "PSYNC ? -1", "+FULLRESYNC"),
-    ] {
-        let mut replica = binary_client(&host);
-        let mut call = |line: &str| {
-            replica
-                .call(&Vec::from_iter(line.split(' ')))
-                .expect("a reply")
-        };
-        call(option);
-        let first = call(sync);
-        assert!(
-            first.starts_with(reply.as_bytes()),
-            "{}",
-            first.escape_ascii()
-        );
+    for (option, sync) in [("rdb-only 1", "PSYNC ? -1"), ("capa eof", "SYNC")] {
+        let mut tool = host.client();
+        expect(&mut tool, &[(&format!("REPLCONF {option}"), "OK")]);
+        expect_parts(&mut tool, &[(sync, "replication cannot carry")]);
     }
 }

@@ -84,6 +84,9 @@ def test_a_redis_replica_follows_without_the_volumes_and_never_takes_over(scene,
     assert source.call("LEDGER.WRITEOFF", "wallet", volume.stem) == 1
     source.call("SET", "session", "ann")
     wait_for(lambda: redis.call("GET", "session") == "ann", "the stream")
+    source.call("CLIENT", "KILL", "TYPE", "replica")
+    source.call("DEL", "session")
+    wait_for(lambda: not redis.call("EXISTS", "session") and redis.info()["master_link_status"] == "up", "another full sync", tolerated=ReplyError)
     assert f"LEDGER.WRITEOFF wallet {volume.stem}" in doctor.said("history", source.directory, "--audit").replace('"', "")
     with pytest.raises(ReplyError, match="lacks the volumes"):
         source.call("FAILOVER", "TO", "127.0.0.1", redis.port)

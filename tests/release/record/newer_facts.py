@@ -41,6 +41,15 @@ def record(server: Path, port: int, directory: Path) -> list[str]:
             replies = client("EXEC")
             assert all(isinstance(it, str | int) for it in replies), (step, replies)
             assert recording.note(step[:100])
+        client("CONFIG", "SET", "holdfast-ledger-journal-bytes", "8kb")
+        recording.await_upkeep("close volumes", lambda: any(directory.glob("volumes/*.vol")))
+        volume = min(directory.glob("volumes/*.vol"))
+        client("MULTI")
+        client("LEDGER.WRITEOFF", "books", volume.stem)
+        client("LEDGER.VOLUME", "books", volume.read_bytes().decode("latin-1"))
+        client("LEDGER.WRITEOFF", "books", volume.stem)
+        assert client("EXEC") == [1, "OK", 1]
+        assert recording.note("WRITEOFF; VOLUME; WRITEOFF")
         return list(recording.lines())
 
 

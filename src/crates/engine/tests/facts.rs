@@ -25,12 +25,6 @@ fn each_fact_of_format_level_10_leads_to_its_digest() {
 }
 
 #[test]
-fn the_facts_of_a_gap_lead_to_their_digests() {
-    let added = include_str!("../../../../tests/fixtures/facts-of-gaps.txt");
-    assert_eq!(first_difference(&[RELEASE_0_8_0, added].concat()), None);
-}
-
-#[test]
 fn a_difference_is_reported_with_its_call() {
     let label = "# REVERSE refund-1 sale AMOUNTS 2 4 0\n";
     let (before, rest) = RELEASE_0_8_0.split_once(label).expect("it is recorded");

@@ -15,10 +15,9 @@ use crate::format::route::Route;
 use crate::format::spelling::UuidText;
 use crate::format::volume::Listed;
 
-const RECORDINGS: [&str; 3] = [
+const RECORDINGS: [&str; 2] = [
     include_str!("../../../../../tests/fixtures/release-0.8.0/facts.txt"),
     include_str!("../../../../../tests/fixtures/facts-level-10.txt"),
-    include_str!("../../../../../tests/fixtures/facts-of-gaps.txt"),
 ];
 
 /// Each pattern matches one of the values, and those after `never` match none. Together they must
