@@ -31,7 +31,7 @@ use crate::raft_group::RaftGroup;
 use record::{Record, Request};
 
 /// The codes of the temporary errors that a request can still meet after its admission.
-const REFUSAL_CODES: [&str; 10] = [
+const REFUSAL_CODES: [&str; 11] = [
     "ARCHIVED",
     "CLUSTERDOWN",
     "IOERR",
@@ -41,6 +41,7 @@ const REFUSAL_CODES: [&str; 10] = [
     "NOREPLICAS",
     "NOSCRIPT",
     "OOM",
+    "SEALED",
     "TRYAGAIN",
 ];
 

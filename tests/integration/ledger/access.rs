@@ -165,6 +165,10 @@ fn routes_bind_a_user_in_scripts_and_transactions_too() {
     );
     expect_parts(&mut app, &[(theft, denial)]);
     book(&mut admin, theft);
+    book(&mut admin, "LEDGER.SEAL wallet 2020-01-31");
+    let late = "ONCE late 9000 LEDGER.TRANSFER wallet late ann bob 1 DATE";
+    expect_parts(&mut app, &[(&format!("{late} 2020-01-31"), "SEALED")]);
+    book(&mut app, &format!("{late} 2020-02-01"));
 }
 
 #[test]

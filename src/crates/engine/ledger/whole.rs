@@ -141,6 +141,11 @@ pub(crate) fn restore(
             .keyspace
             .stored(context.database, context.key(&name.key(part)))
     };
+    if Part::NEWER.iter().any(|&it| table(staged, it).is_some()) {
+        context
+            .keyspace
+            .require_level_ten("ledgers with routes, seals or many holds")?;
+    }
     let routes = |name| {
         table(name, Part::Routes)
             .map(|it| Routes::of(it))

@@ -27,6 +27,7 @@ pub(crate) fn accept(
 ) -> Result<(), LedgerError> {
     let entries = entries_of(books, original)?;
     let accept = |payment: &Payment<'_>| {
+        check_form(payment, amounts)?;
         let goes_back = |at: usize, leg: &Leg<'_>| match amounts.get(at) {
             Some(&amount) => amount != Amount::ZERO,
             None => entries.reversed.get(at) != Some(&leg.amount),
@@ -74,18 +75,22 @@ pub fn entries_of<'a>(books: &Books<'a>, original: &[u8]) -> Result<Entries<'a>,
     }
 }
 
-/// The legs of the reversal, and what will have gone back of each leg of the original.
-fn legs_of<'a>(
-    original: &'a Payment<'_>,
-    reversed: &[Money],
-    amounts: &[Amount],
-) -> Result<(Orders<'a>, Vec<Money>), LedgerError> {
+fn check_form(original: &Payment<'_>, amounts: &[Amount]) -> Result<(), LedgerError> {
     if matches!(original.basis, Basis::Original { .. }) {
         return Err(LedgerError::ReversedTwice);
     }
     if !amounts.is_empty() && amounts.len() != original.legs.len() {
         return Err(LedgerError::AmountsCount(original.legs.len()));
     }
+    Ok(())
+}
+
+/// The legs of the reversal, and what will have gone back of each leg of the original.
+fn legs_of<'a>(
+    original: &'a Payment<'_>,
+    reversed: &[Money],
+    amounts: &[Amount],
+) -> Result<(Orders<'a>, Vec<Money>), LedgerError> {
     let (mut orders, mut sums) = (Orders::new(), Vec::new());
     for (at, leg) in original.legs.iter().enumerate() {
         let refused =

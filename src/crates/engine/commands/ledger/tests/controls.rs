@@ -136,6 +136,7 @@ fn reversals_and_the_ends_of_holds_need_the_routes_of_their_money() {
             ("LEDGER.REVERSE w r sale", "-NOPERM", false),
             ("LEDGER.REVERSE w r sale AMOUNTS 2 0 99", "-NOPERM", false),
             ("LEDGER.REVERSE w r sale AMOUNTS 2 3 0", "1", true),
+            ("LEDGER.REVERSE w again r", "-ERR a reversal cannot", false),
             ("LEDGER.CAPTURE w foreign", "-NOPERM", false),
             ("LEDGER.CAPTURE w foreign 0", "-NOPERM", false),
             ("LEDGER.VOID w foreign", "-NOPERM", false),
@@ -265,7 +266,10 @@ fn a_restore_keeps_the_present_routes_and_names_the_seals_that_it_undoes() {
 fn controls_wait_for_format_level_10() {
     let mut harness = super::with_wallet(Harness::at_level_nine());
     harness.book("LEDGER.HOLD w h ann bob 5");
+    stage(&mut harness);
+    harness.run("HSET then:hf-ledger:{w}:routes '' ''");
     harness.expect_starts(&[
+        ("LEDGER.RESTORE w then:", "-ERR ledgers with routes", false),
         (
             "LEDGER.ALLOW w app * *",
             "-ERR routes need format level 10",
