@@ -56,8 +56,11 @@ fn handlers_use_only_the_keys_that_extraction_reports() {
     let mut failures = Vec::new();
     for (name, spec) in all_commands() {
         // PFSELFTEST has no arguments and takes seconds. LEDGER.RESTORE takes the keys under a prefix.
-        // LEDGER.VOLUME needs a file.
-        let is_generated = !matches!(&*name, "pfselftest" | "ledger.restore" | "ledger.volume");
+        // LEDGER.VOLUME needs a file, and LEDGER.WRITEOFF the name of one.
+        let is_generated = !matches!(
+            &*name,
+            "pfselftest" | "ledger.restore" | "ledger.volume" | "ledger.writeoff"
+        );
         if is_generated && !matches!(spec.rules().reach, Reach::Database | Reach::Index) {
             let checked = check_command(&mut world, &name, spec);
             failures.extend(checked.err().map(|failure| format!("{name}: {failure}")));

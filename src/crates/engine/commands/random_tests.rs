@@ -15,14 +15,16 @@ use super::FAMILIES;
 use super::testing::Harness;
 use crate::command::Flags;
 use crate::keyspace::DatabaseIndex;
+use crate::ledger::inspect;
 
-const GROUPS: [&[&str]; 6] = [
+const GROUPS: [&[&str]; 7] = [
     templates::VALUES,
     templates::COLLECTIONS,
     templates::STREAMS,
     templates::TIME_SERIES,
     templates::JSON,
     templates::LEDGER,
+    templates::GAPS,
 ];
 /// How often each write command must succeed, in the normal run and in the long run.
 const SUCCESSES: u32 = 10;
@@ -63,7 +65,14 @@ impl Random {
                     let kind = ["l", "S", "z", "H"][self.index(4)];
                     harness.dumped(&format!("{kind}:{}", self.below(3)))
                 }
-                "V" => volume_file(),
+                "V" => volume().1,
+                "W" => volume().0.name().to_string().into_bytes(),
+                "F" => {
+                    let last = inspect(&harness.keyspace, harness.database, &words[1], |it| {
+                        Ok(it.last_entry())
+                    });
+                    last.unwrap_or_default().to_string().into_bytes()
+                }
                 "E" => self.stream_entry(harness).into_bytes(),
                 "=" => {
                     let reply = harness.run_words(&[b"GET", &words[1]]);
@@ -132,13 +141,13 @@ impl Random {
     }
 }
 
-fn volume_file() -> Vec<u8> {
+fn volume() -> (holdfast_ledger::volume::Volume, Vec<u8>) {
     let mut builder = holdfast_ledger::volume::Builder::default();
     builder.push(&holdfast_ledger::journal::Stored::of_words(
         Default::default(),
         &["check", "1"],
     ));
-    builder.finish().expect("it has an entry").1
+    builder.finish().expect("it has an entry")
 }
 
 #[test]

@@ -141,11 +141,7 @@ pub(crate) fn restore(
             .keyspace
             .stored(context.database, context.key(&name.key(part)))
     };
-    if Part::NEWER.iter().any(|&it| table(staged, it).is_some()) {
-        context
-            .keyspace
-            .require_level_ten("ledgers with routes, seals or many holds")?;
-    }
+    check_level(context, staged)?;
     let routes = |name| {
         table(name, Part::Routes)
             .map(|it| Routes::of(it))
@@ -191,6 +187,23 @@ pub(crate) fn restore(
         }
     }
     Ok(Undone { voided, seals })
+}
+
+/// Refuses a staged ledger that nodes of release 0.8.0 would misread.
+fn check_level(context: &WriteContext<'_>, staged: Name<'_>) -> Result<(), CommandError> {
+    let table = |part| {
+        context
+            .keyspace
+            .stored(context.database, context.key(&staged.key(part)))
+    };
+    let listed =
+        table(Part::Volumes).map_or_default(|it| volumes::with_gaps_in(it.key(), it.value()));
+    if Part::NEWER.iter().any(|&it| table(it).is_some()) || listed.iter().any(|it| it.is_gap) {
+        context
+            .keyspace
+            .require_level_ten("ledgers with routes, seals, gaps or many holds")?;
+    }
+    Ok(())
 }
 
 /// Lists the `older` volumes, and writes off what the replaced ledger had `listed` as a gap.

@@ -399,6 +399,16 @@ pub(super) const LEDGER: &[&str] = &[
     "FLUSHDB",
 ];
 
+/// A ledger loses its first entry, and gets the volume `V`, whose name is `W`, before its last entry `F`.
+pub(super) const GAPS: &[&str] = &[
+    "LEDGER.OPEN aged d EUR",
+    "XTRIM hf-ledger:{aged}:journal MAXLEN 1",
+    "LEDGER.VOLUME aged V BEFORE F",
+    "LEDGER.WRITEOFF aged W",
+    "LEDGER.VOLUME aged V",
+    "LEDGER.DROP aged",
+];
+
 /// Among them are paths whose matches nest or repeat.
 pub(super) const JSON_PATHS: &[&str] = &[
     "$",
