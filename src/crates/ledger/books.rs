@@ -22,7 +22,7 @@ use crate::format::amount::{DECIMALS_MAX, Money};
 use crate::format::codec::Reader;
 use crate::format::head::{Head, Marks, is_head};
 use crate::format::id::Id;
-use crate::format::moments::{Step, TOLERANCE_MS, signed_time_of};
+use crate::format::moments::{Step, Steps, TOLERANCE_MS, signed_time_of};
 use crate::format::occasion::Occasion;
 use crate::format::part::Part;
 use crate::format::record::{OpenHold, Record};
@@ -271,6 +271,13 @@ impl<'a> Books<'a> {
             Listing::Accounts => Part::Accounts,
             Listing::Holds => Part::Holds,
         })
+    }
+
+    /// All steps of the clock. The head gets each only with the ledger's next change.
+    #[must_use]
+    pub fn steps(&self) -> Steps {
+        let new = self.new_steps().into_iter().map(|it| it.0);
+        Steps(self.head.steps.iter().copied().chain(new).collect())
     }
 
     /// The steps of the clock that the head lacks, each with the log time that follows it.

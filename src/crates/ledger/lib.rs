@@ -40,7 +40,7 @@ pub use format::amount::{Amount, DECIMALS_MAX, Money};
 pub use format::date::Date;
 pub use format::head::{Due, is_head, is_head_of};
 pub use format::id::time_in;
-pub use format::moments::{Moment, SEQUENCES_PER_MS, time_of};
+pub use format::moments::{Moment, SEQUENCES_PER_MS, Steps, time_of};
 pub use format::notes::Notes;
 pub use format::occasion::{Level, Occasion};
 pub use format::order::{Booking, Kind, Order, Orders};

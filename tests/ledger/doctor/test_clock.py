@@ -18,28 +18,56 @@ def quiet_moment():
     return ms
 
 
-@pytest.fixture
-def corrected(server, stack, wallet_at):
-    """A ledger that has paid `wrong` while its clock was ahead, and then `first` and `second`. Also three true times around those."""
+def start(server, stack, offset):
     group = Group(server, [0], ("--holdfast-clock-ahead-max", "0"))
-    clock, node = SteppingClock(group.directory), group.nodes[0]
-    clock.set(0)
-    node.environment |= clock.environment()
-    stack.enter_context(group)
-    wallet = wallet_at(group.leader())
+    clock = SteppingClock(group.directory)
+    clock.set(offset)
+    group.nodes[0].environment |= clock.environment()
+    return clock, stack.enter_context(group).leader()
+
+
+@pytest.fixture
+def just_corrected(server, stack, wallet_at):
+    """A ledger whose last change has paid `wrong` while its clock was ahead. Also the true times before and after that."""
+    clock, node = start(server, stack, 0)
+    wallet = wallet_at(node)
 
     def set_clock(offset):
         clock.set(offset)
         wait_for(lambda: abs(int(node.call("TIME")[0]) - time.time() - offset) < 5, "the step")
 
     set_clock(AHEAD_SECONDS)
+    before = quiet_moment()
     wallet("TRANSFER", "wrong", "cash", "bob", "1")
-    times = [quiet_moment()]
+    times = before, quiet_moment()
     set_clock(0)
+    return wallet, times
+
+
+@pytest.fixture
+def corrected(just_corrected):
+    """It has then paid `first` and `second`. Also three true times around those."""
+    wallet, (_, *times) = just_corrected
     for payment in ("first", "second"):
         wallet("TRANSFER", payment, "cash", "bob", "1")
         times.append(quiet_moment())
     return wallet, times
+
+
+def test_a_clock_that_is_still_ahead_gives_no_empty_period(server, stack, wallet_at):
+    before = quiet_moment()
+    wallet = wallet_at(start(server, stack, AHEAD_SECONDS)[1])
+    assert "ahead of this machine" in wallet.refused_statement("bob", "--after", before, "--until", quiet_moment(), status=4)
+    assert len(wallet.statement("bob", "--until", quiet_moment() + AHEAD_SECONDS * 1000)) == 3
+
+
+def test_a_step_counts_before_the_ledger_changes_again(just_corrected):
+    wallet, (before, _) = just_corrected
+    now = quiet_moment()
+    assert "clock was wrong" in wallet.refused_statement("bob", "--after", before, "--until", now, status=4)
+    assert wallet.statement("bob", "--until", now)[-1]["id"] == "wrong"
+    assert wallet.rows("export", "--after", now) == []
+    assert [it["balance"] for it in wallet.rows("balances", "--at", now) if it["name"] == "bob"] == [wallet("BALANCE", "bob")]
 
 
 def test_a_period_has_the_entries_of_its_true_times(corrected):
@@ -56,4 +84,4 @@ def test_a_period_has_the_entries_of_its_true_times(corrected):
     assert "is intact" in wallet.audit()
     wallet.call("ACL", "SETUSER", "auditor", "on", ">secret", "~*", "+@read", "+ping", "-get")
     wallet.url = wallet.url.replace("//", "//auditor:secret@")
-    assert "permission to GET" in wallet.refused_statement("bob", "--until", between, status=4)
+    assert [it["id"] for it in wallet.statement("bob", "--until", between)][-2:] == ["wrong", "first"]

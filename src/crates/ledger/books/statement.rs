@@ -124,13 +124,11 @@ pub(crate) struct Trace {
 impl Trace {
     fn of(books: &Books<'_>, name: &[u8]) -> Result<Self, LedgerError> {
         let account = books.account(name)?.ok_or(LedgerError::NoAccount)?;
-        let mut steps = books.head.steps.clone();
-        steps.extend(books.new_steps().into_iter().map(|it| it.0));
         Ok(Self {
             name: name.to_vec(),
             balance: account.money(account.balance),
             last: account.trail.last(),
-            steps,
+            steps: books.steps().0,
         })
     }
 

@@ -7,7 +7,8 @@
 use holdfast_formats::rdb::StreamId;
 
 use crate::error::LedgerError;
-use crate::format::head::Head;
+use crate::format::codec::{Reader, Writer};
+use crate::format::head::{Head, read_step, write_step};
 
 /// Clocks that differ by no more than this count as equal.
 pub(crate) const TOLERANCE_MS: i64 = 1000;
@@ -97,6 +98,42 @@ impl Step {
     }
 }
 
+/// A ledger's steps, by which a reader of its journal finds moments. Without any, the clock counts as right.
+#[derive(Debug, Default)]
+pub struct Steps(pub(crate) Vec<Step>);
+
+impl Steps {
+    /// Those that a head lists.
+    #[must_use]
+    pub fn in_head(name: &[u8], head: &[u8]) -> Self {
+        Self(Head::decode(head, name).unwrap_or_default().steps)
+    }
+
+    /// As LEDGER.ENTRIES gives them.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let mut writer = Writer::default();
+        self.0.iter().for_each(|it| write_step(it, &mut writer));
+        writer.0
+    }
+
+    /// The inverse of [`Self::encode`].
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut reader = Reader(bytes);
+        let steps = std::iter::from_fn(|| (!reader.0.is_empty()).then(|| read_step(&mut reader)));
+        steps.collect::<Option<_>>().map(Self)
+    }
+
+    /// The end of a millisecond.
+    ///
+    /// # Errors
+    /// If the clock was wrong then.
+    pub fn moment(&self, ms: i64) -> Result<Moment, LedgerError> {
+        Moment::find(ms, &self.0)
+    }
+}
+
 /// The end of a millisecond, as a place in the journal.
 #[derive(Clone, Copy, Debug)]
 pub struct Moment {
@@ -128,15 +165,6 @@ impl Moment {
         }
         let run = (StreamId::MIN, until);
         Ok(Self { ms, run })
-    }
-
-    /// Finds a moment by the head of a ledger, for a reader of its journal. Without a head, the clock counts as right.
-    ///
-    /// # Errors
-    /// The text that says when the clock was wrong.
-    pub fn in_ledger(ms: i64, name: &[u8], head: &[u8]) -> Result<Self, String> {
-        let head = Head::decode(head, name);
-        Self::find(ms, &head.unwrap_or_default().steps).map_err(|error| error.to_string())
     }
 
     /// An id up to which the moment precedes no entry.

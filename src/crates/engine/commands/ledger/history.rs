@@ -157,10 +157,11 @@ fn entries(
     store::read(context, args.next()?, |books| {
         let entries = AllEntries::of(books)?;
         let block = entries.block_after(ids::parse(args.next()?, 0)?)?;
-        reply.array(3);
+        reply.array(4);
         reply.integer(entries.missing_count().cast_signed());
         reply.bulk(&block);
         ids::write(reply, books.last_entry());
+        reply.bulk(&books.steps().encode());
         Ok(())
     })
 }

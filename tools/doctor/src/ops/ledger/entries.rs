@@ -6,11 +6,12 @@
 use std::ops::ControlFlow;
 
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::Steps;
 use holdfast_ledger::journal::{Stored, Unpacked, entries_in};
 
 use super::BROKEN;
 use super::checksums::Checksums;
-use super::source::{Source, failure};
+use super::source::{Place, Source, failure};
 use crate::base::clock::now_ms;
 use crate::base::progress::{Interrupt, Progress};
 use crate::ops::journal::error::JournalError;
@@ -200,6 +201,20 @@ impl<'b> Block<'b> {
         };
         parse().ok_or_else(JournalError::malformed)
     }
+}
+
+/// The ledger's last entry, and the steps of the clock, with those since then. `None` if only its head has any.
+pub(super) fn clock_of_server(
+    source: &mut Source<'_>,
+) -> Result<Option<(StreamId, Steps)>, JournalError> {
+    let reply = match source.place {
+        Place::Server(..) => ask_after(source, StreamId::MAX)?,
+        Place::Offline(_) => None,
+    };
+    Ok(reply.and_then(|reply| {
+        let mut items = Nested(&reply).items()?.skip(2);
+        Some((items.next()?.id()?, Steps::decode(items.next()?.bytes()?)?))
+    }))
 }
 
 /// `None` if the ledger is broken, so that only the feed can give entries.
