@@ -71,4 +71,10 @@ def check_replies(node, fixture, name):
 
 def check_reports(ask_doctor, node, fixture):
     for (verb, *words), recorded in json_lines(f"{fixture}/ledger/reports.jsonl.zst"):
-        assert ask_doctor("ledger", verb, f"redis://{node.address}", *words) == recorded
+        report = ask_doctor("ledger", verb, f"redis://{node.address}", *words)
+        if verb in ("balances", "export"):
+            # They have gained columns.
+            for row, old in zip(report.splitlines(), recorded.splitlines(), strict=True):
+                assert json.loads(old).items() <= json.loads(row).items()
+        else:
+            assert report == recorded

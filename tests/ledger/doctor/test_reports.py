@@ -4,6 +4,7 @@ import csv
 import datetime
 import io
 import time
+import uuid
 from decimal import Decimal
 
 import duckdb
@@ -11,6 +12,7 @@ import pytest
 from servers.polling import wait_for
 
 COLUMNS = ["entry", "id", "time", "date", "ref", "user", "account", "other", "asset", "amount", "balance", "memo"]
+COLUMNS += ["kind", "original", "against", "forced", "entry_ms", "entry_sequence", "line"]
 LARGEST = "9999999999999999999"
 
 
@@ -41,17 +43,17 @@ def test_the_trial_balance_has_the_balances_of_its_moment(wallet):
     assert all(row["balance"] == wallet("BALANCE", row["name"], "AT", moment) for row in accounts)
     output, _ = wallet.report("balances", "--group", "s:vip:", "--group", "s:")
     assert output.splitlines() == [
-        "kind,name,asset,balance",
-        "account,ann,EUR,74.75",
-        "account,bob,EUR,25.25",
-        "account,cash,EUR,-115.00",
-        "account,later,EUR,0.00",
-        "account,yen,JPY,0",
-        "group,s:,EUR,11.00",
-        "group,s:,JPY,0",
-        "group,s:vip:,EUR,4.00",
-        "sum,,EUR,0.00",
-        "sum,,JPY,0",
+        "kind,name,asset,balance,held",
+        "account,ann,EUR,74.75,3.00",
+        "account,bob,EUR,25.25,0.00",
+        "account,cash,EUR,-115.00,0.00",
+        "account,later,EUR,0.00,0.00",
+        "account,yen,JPY,0,0",
+        "group,s:,EUR,11.00,0.00",
+        "group,s:,JPY,0,0",
+        "group,s:vip:,EUR,4.00,0.00",
+        "sum,,EUR,0.00,3.00",
+        "sum,,JPY,0,0",
     ]
 
 
@@ -70,14 +72,73 @@ def test_an_export_has_both_sides_of_each_leg(wallet):
     for file in ("rows.csv", "rows.jsonl", "rows.parquet"):
         assert wallet.report("export", "--after", before, "--output", file)[0] == f"{entry}\n"
     found = list(csv.reader(io.StringIO((wallet.directory / "rows.csv").read_text())))
-    assert found == [COLUMNS, *([*start, "'007", "default", *it, "'=1+1"] for it in postings)]
-    wanted = [dict(zip(COLUMNS, [*start, "007", "default", *it, "=1+1"], strict=True)) for it in postings]
+    places = [[*map(int, entry.split("-")), line] for line in (1, 2, 3, 4)]
+    rows = list(zip(postings, places, strict=True))
+    assert found == [COLUMNS, *([*start, "'007", "default", *it, "'=1+1", "transfer", "", "", "false", *map(str, at)] for it, at in rows)]
+    end = ("=1+1", "transfer", None, None, False)
+    wanted = [dict(zip(COLUMNS, [*start, "007", "default", *it, *end, *at], strict=True)) for it, at in rows]
     assert wallet.rows("export", "--after", before) == wanted
     assert (wallet.directory / "rows.jsonl").read_text().startswith('{"entry":')
     start[2:] = booked, datetime.date(2026, 2, 28)
-    wanted = [(*start, "007", "default", *it[:3], *map(Decimal, it[3:]), "=1+1") for it in postings]
+    wanted = [(*start, "007", "default", *it[:3], *map(Decimal, it[3:]), *end, *at) for it, at in rows]
     assert query(wallet, "rows.parquet", "SELECT * REPLACE (make_timestamp(epoch_us(time)) AS time) FROM FILE") == wanted
     assert wallet.rows("export")[0]["date"] is None
+
+
+def test_an_export_tells_refunds_parcels_and_forced_payments_apart(wallet):
+    wallet("TRANSFER", "parcel", "ann", "cash", "0.50", "AGAINST", "open-2")
+    wallet("REVERSE", "chargeback", "parcel", "FORCE")
+    assert [tuple(it[name] for name in ("id", "kind", "original", "against", "forced")) for it in wallet.rows("export")[-6::2]] == [
+        ("captured", "capture", None, None, False),
+        ("parcel", "transfer", None, "open-2", False),
+        ("chargeback", "reversal", "parcel", None, True),
+    ]
+    assert [it["held"] for it in wallet.rows("balances") if it["name"] == "ann"] == [wallet("ACCOUNT", "ann")["held"]] == ["2.50"]
+
+
+def test_sql_finds_the_closing_balance_among_the_postings_of_one_millisecond(wallet):
+    script = "for at = 1, 25 do redis.call('LEDGER.TRANSFER', KEYS[1], 's' .. at, 'cash', 'bob', 2, 'AND', 'bob', 'ann', 1) end"
+    wallet.call("EVAL", script, 1, wallet.name)
+    wallet.report("export", "--output", "all.parquet")
+    last = "SELECT balance FROM FILE WHERE account = 'bob' ORDER BY entry_ms DESC, entry_sequence DESC, line DESC LIMIT 1"
+    assert query(wallet, "all.parquet", last) == [(Decimal(wallet("BALANCE", "bob")),)]
+    assert query(wallet, "all.parquet", "SELECT count(*) - count(DISTINCT (entry_ms, entry_sequence, line)) FROM FILE") == [(0,)]
+
+
+def test_an_export_of_entries_has_what_the_journal_has(wallet):
+    wallet("TRANSFER", "parcel", "ann", "cash", "0.50", "AGAINST", "open-2", "REF", "order", "DATE", "2026-02-28")
+    wallet("CAPTURE", "open-2", 0)
+    wallet("ALLOW", "payments", "a*", "b*", "FORCE")
+    wallet("REVOKE", "payments", "a*", "b*")
+    wallet("SEAL", "2026-02-28")
+    rows = {(it["entry"], it["line"]): it for it in wallet.rows("export", "--entries")}
+    renamed = {"force": "forced", "from-balance": "from_balance", "to-balance": "to_balance"}
+    for entry, words in wallet.entries():
+        for field, value in zip(words[::2], words[1::2], strict=True):
+            name, _, line = field.partition(".")
+            row = rows[entry, int(line or 1)]
+            if name == "deadline" and value:
+                assert round(datetime.datetime.fromisoformat(row[name]).timestamp() * 1000) == int(value)
+            elif name not in ("deadline", "lifetime", "left", "from-links", "to-links"):
+                cell = row["through" if row["kind"] == "seal" and name == "date" else renamed.get(name, name)]
+                assert (("no", "yes")[cell] if isinstance(cell, bool) else str(cell)) == value, (row, field)
+    assert len(rows) == len(wallet.entries()) + 1
+    wallet.report("export", "--entries", "--output", "entries.parquet")
+    assert query(wallet, "entries.parquet", "SELECT account, overdraft, user FROM FILE WHERE frozen") == [("yen", "7", "default")]
+
+
+def test_each_cell_is_text_by_itself(wallet):
+    bakery, payment = "bäckerei".encode().decode("latin-1"), uuid.UUID("01a0c4de-9700-4c54-8917-90dbeb1c02f3")
+    wallet("OPEN", bakery, "EUR")
+    binary = payment.bytes.decode("latin-1")
+    wallet("TRANSFER", binary, "cash", bakery, "2", "MEMO", "Br\xc3\0\x1b", "REF", "NOV-26")
+    wallet("REVERSE", "sixteen-letters.", binary)
+    sale, _, refund = wallet.rows("export")[-3:]
+    assert [sale[it] for it in ("id", "account", "memo", "ref")] == [str(payment), "bäckerei", "Br\\xc3\0\x1b", "NOV-26"]
+    assert (refund["id"], refund["original"]) == ("sixteen-letters.", str(payment))
+    sale = list(csv.DictReader(io.StringIO(wallet.report("export")[0])))[-3]
+    assert [sale[it] for it in ("id", "account", "memo", "ref")] == [f"'{payment}", "bäckerei", r"Br\xc3\x00\x1b", "'NOV-26"]
+    assert wallet.statement("cash")[-2]["id"] == str(payment)
 
 
 def test_duckdb_computes_the_same_trial_balance_from_parquet(wallet):
@@ -142,6 +203,14 @@ def test_exports_that_go_on_have_no_gap_and_no_double(wallet):
         (("balances", "--at", "2020-01-01T00:00:00Z"), 4, "no account at that moment"),
         (("balances", "--group", "bob", "--group", "sellers:"), 4, "begins with sellers:"),
         (("export", "--until", "2099-01-01T00:00:00Z"), 4, "may lack entries up to 2099"),
+        (("export", "--after", "2099-01-01T00:00:00Z"), 4, "may lack entries up to 2099"),
+        (("export", "--after", "1799000000000000"), 4, "may lack entries"),
+        (("export", "--by", "date", "--until", "2099-01-01"), 4, "may lack entries up to 2099-01-01T23:59:59.999Z"),
+        (("export", "--by", "date", "--after", "2099-01-01"), 4, "may lack entries up to 2099"),
+        (("export", "--by", "date", "--after", "2026-02-01", "--until", "2026-01-01"), 2, "above --until"),
+        (("export", "--by", "date", "--until", "2026-01-01T12:00:00Z"), 2, "not the end of a day"),
+        (("balances", "--by", "date", "--zone", "Europe/Bonn"), 2, "time zone"),
+        (("balances", "--zone", "UTC"), 2, "needs --by date"),
         (("export", "--after", "1700000000000-5"), 4, "has no entry 1700000000000-5"),
         (("export", "--after", "4000000000000-0"), 4, "has no entry 4000000000000-0"),
         (("export", "--until", "4000000000000-0"), 4, "has no entry 4000000000000-0"),

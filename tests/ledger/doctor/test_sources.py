@@ -105,7 +105,7 @@ def test_a_copy_answers_only_for_the_time_that_it_covers(node, wallet_at):
     moment = int(wallet("TRANSFER", "last", "cash", "bob", "1").partition("-")[0]) + 50
     wallet.run("backup", node.directory, "--to", "backup")
     wanted = wallet.rows("balances", "--at", moment)
-    for command in (("balances", "--at"), ("export", "--until"), ("statement", "bob", "--until")):
+    for command in (("balances", "--at"), *((*it, end) for it in (("export",), ("statement", "bob")) for end in ("--after", "--until"))):
         assert "its last write is from" in wallet.report(*command, moment, source="backup", status=4)[1]
     wallet.call("SET", "any", "key")
     wallet.run("backup", node.directory, "--to", "backup")

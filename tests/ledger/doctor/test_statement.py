@@ -49,7 +49,7 @@ def test_every_period_equals_the_servers_statement_from_before_the_archive_run(r
     assert lines[:11] == expected["bob"]
     assert [line["id"] for line in lines[11:]] == ["pay-8", "pay-9", "pay-10"]
     times = [1, *map(ms_of, lines), ms_of(lines[-1]) + 60_000]
-    for after, until in zip(times, times[3:] + times[-1:] * 3, strict=True):
+    for after, until in zip(times[:-1], times[3:] + times[-1:] * 2, strict=True):
         period = [line for line in lines if after < ms_of(line) <= until]
         assert wallet.statement("bob", *wallet.archived, "--after", after, "--until", until) == period
 
@@ -118,6 +118,8 @@ def test_text_stays_text_and_amounts_stay_numbers(wallet):
 
 
 def test_bad_input_is_an_error(editable):
+    for start in ("2099-01-01T00:00:00Z", "4000000000000-0"):
+        assert "may lack entries" in editable.refused_statement("bob", "--after", start, status=4)
     assert "NOACCOUNT" in editable.refused_statement("nobody", status=4)
     assert "--after is above --until" in editable.refused_statement("bob", "--after", 9, "--until", 8, status=2)
     editable.edit("DEL", editable.accounts)

@@ -15,7 +15,7 @@ from .pages import DEPLOYMENTS, ROOT, all_pages, steps_of
 from .transcript import Programs, run_steps
 
 # These fail if they have nothing to run, as does every runbook.
-MUST_RUN = [ROOT / "README.md", *(ROOT / "docs" / name for name in ("getting-started.md", "ledger.md", "ledger-operations.md", "production.md"))]
+MUST_RUN = [ROOT / "README.md", *(ROOT / "docs" / name for name in ("getting-started.md", "ledger.md", "ledger-finance.md", "ledger-operations.md", "production.md"))]
 RUNBOOKS = ROOT / "docs" / "runbooks"
 RUNBOOK_NAMES = ["lost-disk.md", "lost-shard.md", "full-disk.md"]
 # Go programs use Debian's packages.

@@ -107,7 +107,7 @@ enum Command {
     /// Move old stream entries into verified files, and read them again
     #[command(subcommand)]
     Journal(journal::JournalCommand),
-    /// Audit a ledger, or write its statements, balances or postings
+    /// Audit a ledger, write its reports, or close a period
     #[command(subcommand)]
     Ledger(ledger::LedgerCommand),
     /// Move a running Redis, its Sentinels or a Redis Cluster to Holdfast

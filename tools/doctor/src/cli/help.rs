@@ -55,8 +55,9 @@ fn main_flags(subcommand: &str) -> &'static [&'static str] {
         "migrate" => &["check", "cut-over", "abort", "go-back"],
         "archive" => &["older-than"],
         "read" => &["live", "after", "until"],
-        "statement" | "export" => &["after", "until", "output"],
+        "statement" | "export" => &["after", "until", "entries", "output"],
         "balances" => &["at", "group", "output"],
+        "close" | "verify" => &["previous", "against"],
         _ => &[],
     }
 }

@@ -1,4 +1,6 @@
-//! `ledger audit`, `ledger statement`, `ledger balances` and `ledger export`.
+//! `ledger audit`, `ledger statement`, `ledger balances` and `ledger export`, and what they share with `close`.
+
+mod close;
 
 use std::ffi::OsString;
 use std::io::{self, BufWriter, Seek as _};
@@ -6,11 +8,13 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use holdfast_engine::ledger::journal_key;
+use holdfast_formats::rdb::StreamId;
 
+use self::close::{CloseArguments, VerifyArguments};
 use super::flags::{Shared as _, Takes};
 use super::keys::KeyFile;
 use super::output::{choose, stream};
-use super::times::Period;
+use super::times::{Bound, Dating, Period};
 use crate::base::error::DoctorError;
 use crate::base::outcome::Shortfall;
 use crate::base::output_file::OutputFile;
@@ -21,6 +25,8 @@ use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::store;
 use crate::inputs::timeline;
 use crate::ops::journal::error::JournalError;
+use crate::ops::ledger::balances::Cutoff;
+use crate::ops::ledger::rows::Subject;
 use crate::ops::ledger::source::Place;
 use crate::ops::ledger::table::{Format, Output};
 use crate::ops::ledger::{Ledger, audit, balances, offline, postings};
@@ -37,14 +43,16 @@ Examples:
   holdfast-doctor ledger statement redis://localhost wallet ann --after '7d ago'
   holdfast-doctor ledger balances redis://localhost wallet --at 2026-11-30T23:59:59.999Z --group seller:
   holdfast-doctor ledger export /var/lib/holdfast wallet --after 1798000000123-0 --output day.parquet
+  holdfast-doctor ledger close redis://localhost wallet --through 2026-12-31 --zone Europe/Berlin --previous 2026-11 --output 2026-12
+  holdfast-doctor ledger verify 2026-12 --previous 2026-11 --against s3://bucket/prefix
 
 Exit status:
   0  the ledger is intact, or the result is complete
-  1  the ledger, its entries, a volume or a file of the archive is damaged
+  1  the ledger, its entries, a volume or a file of the archive is damaged, or a close is not valid
   2  invalid command line
   3  a newer version wrote the input
-  4  no such ledger or account, a time that the source has not passed, archived entries without
-     --archive, an outage, or a wrong key";
+  4  no such ledger or account, a time that the source has not passed, a day that is not sealed,
+     archived entries without --archive, an outage, or a wrong key";
 
 /// A longer statement waits in an unnamed file.
 const STATEMENT_BYTES_MAX: usize = 16 << 20;
@@ -65,6 +73,12 @@ pub(super) enum LedgerCommand {
     /// Write a row for each posting, as CSV, JSON lines or Parquet
     #[command(after_help = EXAMPLES)]
     Export(ExportArguments),
+    /// Write the evidence of a sealed period, and print its digest
+    #[command(after_help = EXAMPLES)]
+    Close(CloseArguments),
+    /// Check a close, and its link to the previous one and to the books
+    #[command(after_help = EXAMPLES)]
+    Verify(VerifyArguments),
 }
 
 #[derive(Args, Debug)]
@@ -74,6 +88,13 @@ pub(super) struct LedgerArguments {
     source: PathBuf,
     /// The ledger's name
     ledger: OsString,
+    #[command(flatten)]
+    reading: Reading,
+}
+
+/// How a source is read.
+#[derive(Args, Debug)]
+struct Reading {
     /// The ledger's database, unless the URL names it [default: 0]
     #[arg(long = "db", alias = "database", value_name = "NUMBER")]
     database: Option<u64>,
@@ -104,8 +125,10 @@ pub(super) struct BalancesArguments {
     #[command(flatten)]
     input: LedgerArguments,
     /// The moment, in place of the last entry
-    #[arg(long, takes = Takes::Time)]
-    at: Option<i64>,
+    #[arg(long, takes = Takes::Time, value_parser = Bound::parse_time)]
+    at: Option<Bound>,
+    #[command(flatten)]
+    dating: Dating,
     /// Add up the accounts whose names begin like this; repeatable
     #[arg(long, value_name = "PREFIX")]
     group: Vec<OsString>,
@@ -119,6 +142,11 @@ pub(super) struct ExportArguments {
     input: LedgerArguments,
     #[command(flatten)]
     period: Period,
+    #[command(flatten)]
+    dating: Dating,
+    /// Write the entries of every kind, in place of the postings
+    #[arg(long)]
+    entries: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -143,6 +171,8 @@ pub(super) fn run(
         LedgerCommand::Statement(arguments) => arguments.run(interrupt),
         LedgerCommand::Balances(arguments) => arguments.run(interrupt),
         LedgerCommand::Export(arguments) => arguments.run(interrupt),
+        LedgerCommand::Close(arguments) => arguments.run(interrupt),
+        LedgerCommand::Verify(arguments) => arguments.run(interrupt),
     }
 }
 
@@ -171,9 +201,13 @@ impl StatementArguments {
 impl BalancesArguments {
     fn run(&self, interrupt: &Interrupt) -> Result<Shortfall, DoctorError> {
         let groups = Vec::from_iter(self.group.iter().map(|it| it.as_encoded_bytes()));
+        let cutoff = match self.dating.days(None, self.at.as_ref())? {
+            Some(days) => Cutoff::Dated(days),
+            None => Cutoff::Booked(self.at.as_ref().map_or(StreamId::MAX, Bound::id)),
+        };
         let sink = self.target.open()?;
         self.input.run(interrupt, |ledger| {
-            sink.fill(|output| balances::write(ledger, self.at, &groups, output))?;
+            sink.fill(|output| balances::write(ledger, &cutoff, &groups, output))?;
             Ok(Shortfall::default())
         })
     }
@@ -181,12 +215,26 @@ impl BalancesArguments {
 
 impl ExportArguments {
     fn run(&self, interrupt: &Interrupt) -> Result<Shortfall, DoctorError> {
+        let (subject, rows) = match self.entries {
+            true => (Subject::Entries, "rows"),
+            false => (Subject::Postings, "postings"),
+        };
+        let Period { after, until } = &self.period;
+        if let Some(days) = self.dating.days(after.as_ref(), until.as_ref())? {
+            let sink = self.target.open()?;
+            return self.input.run(interrupt, |ledger| {
+                let count =
+                    sink.fill(|output| postings::export_days(ledger, &days, subject, output))?;
+                count.inspect(|it| note(&format!("{rows}: {it}")));
+                Ok(Shortfall::default())
+            });
+        }
         let (ids, sink) = (self.period.ids()?.into(), self.target.open()?);
         self.input.run(interrupt, |ledger| {
             if let Some((count, last)) =
-                sink.fill(|output| postings::export(ledger, ids, output))?
+                sink.fill(|output| postings::export(ledger, ids, subject, output))?
             {
-                note(&format!("postings: {count}; go on with --after {last}"));
+                note(&format!("{rows}: {count}; go on with --after {last}"));
                 if !is_standard_output(&self.target.output) {
                     print(&format!("{last}\n"))?;
                 }
@@ -202,7 +250,21 @@ impl LedgerArguments {
         interrupt: &Interrupt,
         work: impl FnOnce(Ledger<'_>) -> Result<Shortfall, JournalError>,
     ) -> Result<Shortfall, DoctorError> {
-        let name = self.ledger.as_encoded_bytes();
+        self.reading.run(
+            (&self.source, self.ledger.as_encoded_bytes()),
+            interrupt,
+            work,
+        )
+    }
+}
+
+impl Reading {
+    fn run(
+        &self,
+        (source, name): (&Path, &[u8]),
+        interrupt: &Interrupt,
+        work: impl FnOnce(Ledger<'_>) -> Result<Shortfall, JournalError>,
+    ) -> Result<Shortfall, DoctorError> {
         let shown = printable(name);
         let invalid = || DoctorError::Usage(format!("`{shown}` is no valid name of a ledger"));
         let (journal, access) = (
@@ -210,7 +272,7 @@ impl LedgerArguments {
             self.key_file.access(interrupt),
         );
         let work = |place: Place<'_>| work(Ledger::new(name, place, interrupt));
-        let result = if let Some(url) = url_in(&self.source) {
+        let result = if let Some(url) = url_in(source) {
             let endpoint = Endpoint::new("the server's URL", url, &self.login)?.without_info();
             let database = self.database_beside(endpoint.address().database)?;
             let archive = self
@@ -228,20 +290,17 @@ impl LedgerArguments {
         } else if self.archive.is_some() {
             return Err(DoctorError::WrongOption {
                 option: "--archive",
-                path: self.source.clone(),
+                path: source.into(),
                 kind: "a data directory or a backup",
             });
         } else {
-            let timeline = timeline::open(&self.source, None, None, &[], &access)?;
+            let timeline = timeline::open(source, None, None, &[], &access)?;
             let database = self.database_beside(None)?;
             offline::read(&*timeline, (database, name), interrupt, |it| {
                 work(Place::Offline(it))
             })
         };
-        Ok(result.unwrap_or_else(|error| {
-            note(&format!("holdfast-doctor: {shown}: {error}"));
-            error.outcome().into()
-        }))
+        Ok(result.unwrap_or_else(|error| reported(&shown, &error)))
     }
 
     fn database_beside(&self, in_url: Option<u64>) -> Result<u64, DoctorError> {
@@ -252,6 +311,11 @@ impl LedgerArguments {
             (given, _) => Ok(given.or(in_url).unwrap_or(0)),
         }
     }
+}
+
+fn reported(subject: &str, error: &JournalError) -> Shortfall {
+    note(&format!("holdfast-doctor: {subject}: {error}"));
+    error.outcome().into()
 }
 
 /// A mistyped URL counts as one too, so that no message repeats its password.

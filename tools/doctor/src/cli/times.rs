@@ -1,14 +1,18 @@
-//! Says how the times of a command line were understood, and declares a period of stream entries.
+//! Says how the times of a command line were understood, and declares a period of stream entries or of value dates.
 //!
 //! Each time is repeated on standard error, in UTC and in local time.
 
 use chrono::{DateTime, Local, NaiveDate, TimeZone as _};
-use clap::{ArgMatches, Args};
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Args, ValueEnum};
 use holdfast_formats::rdb::StreamId;
+use jiff::civil::Date;
+use jiff::tz::{Offset, TimeZone};
 
 use crate::base::clock::{local_text, utc_text};
 use crate::base::error::DoctorError;
 use crate::inputs::journal::line::parse_id;
+use crate::ops::ledger::days::{Days, day_of, parse_day, parse_zone};
 use crate::ops::restore::parse_moment;
 
 /// The id and the name of each flag that takes a time, and its unit in milliseconds.
@@ -21,6 +25,8 @@ const TIME_FLAGS: [(&str, &str, i64); 6] = [
     ("to_time", "--to-time", 1),
 ];
 
+const REVERSED: &str = "--after is above --until";
+
 /// A line for each time on the command line.
 pub(super) fn explain(matches: &ArgMatches) -> Vec<String> {
     if let Some((_, matches)) = matches.subcommand() {
@@ -28,13 +34,8 @@ pub(super) fn explain(matches: &ArgMatches) -> Vec<String> {
     }
     let lines = TIME_FLAGS.iter().filter_map(|(id, flag, unit_ms)| {
         matches.try_get_raw(id).ok()??.next()?;
-        let time_ms = match matches.try_get_one::<StreamId>(id) {
-            // With a sequence number, it names an entry.
-            Ok(bound) => bound
-                .filter(|it| it.sequence == u64::MAX)?
-                .ms
-                .try_into()
-                .ok()?,
+        let time_ms = match matches.try_get_one::<Bound>(id) {
+            Ok(bound) => bound?.time_ms()?.try_into().ok()?,
             Err(_) => matches.get_one::<i64>(id)?.saturating_mul(*unit_ms),
         };
         explain_one(flag, time_ms)
@@ -56,32 +57,143 @@ fn explain_one(flag: &str, time_ms: i64) -> Option<String> {
 pub(super) struct Period {
     /// Start after this entry or time. Write a stream id, Unix milliseconds, "10m ago",
     /// 2026-11-25T04:30:00+01:00 or 2026-11-25T03:30:00Z. A time needs its offset
-    #[arg(long, value_name = "ID|TIME", value_parser = bound)]
-    after: Option<StreamId>,
+    #[arg(long, value_name = "ID|TIME", value_parser = Bound::parse)]
+    pub(super) after: Option<Bound>,
     /// End with this entry or time. It has the forms of --after, and a time covers its whole millisecond
-    #[arg(long, value_name = "ID|TIME", value_parser = bound)]
-    until: Option<StreamId>,
+    #[arg(long, value_name = "ID|TIME", value_parser = Bound::parse)]
+    pub(super) until: Option<Bound>,
 }
 
 impl Period {
     /// The id before the period, and its last id.
     pub(super) fn ids(&self) -> Result<(StreamId, StreamId), DoctorError> {
-        let after = self.after.unwrap_or(StreamId::MIN);
-        let until = self.until.unwrap_or(StreamId::MAX);
+        let after = self.after.as_ref().map_or(StreamId::MIN, Bound::id);
+        let until = self.until.as_ref().map_or(StreamId::MAX, Bound::id);
         match after > until {
-            true => Err(DoctorError::Usage("--after is above --until".to_owned())),
+            true => Err(DoctorError::Usage(REVERSED.to_owned())),
             false => Ok((after, until)),
         }
     }
 }
 
+/// An end of a period: an entry, a time, or a day.
+#[derive(Clone, Debug)]
+pub(super) struct Bound {
+    text: String,
+    /// For a day, why it is no time.
+    id: Result<StreamId, String>,
+}
+
+impl Bound {
+    fn parse(text: &str) -> Result<Self, String> {
+        Self::new(text, bound(text))
+    }
+
+    /// Takes no entry.
+    pub(super) fn parse_time(text: &str) -> Result<Self, String> {
+        Self::new(text, parse_moment(text).map(|ms| whole(ms.unsigned_abs())))
+    }
+
+    fn new(text: &str, id: Result<StreamId, String>) -> Result<Self, String> {
+        let text = text.trim().to_owned();
+        match id {
+            Err(why) if parse_day(&text).is_err() => Err(why),
+            id => Ok(Self { text, id }),
+        }
+    }
+
+    /// Only `--by date` takes a day, which its parser cannot see. So this ends the program as the parser would.
+    pub(super) fn id(&self) -> StreamId {
+        self.id.clone().unwrap_or_else(|why| {
+            let message = format!("invalid value '{}': {why}\n", self.text);
+            clap::Error::raw(ErrorKind::ValueValidation, message).exit()
+        })
+    }
+
+    /// With a sequence number, it names an entry.
+    fn time_ms(&self) -> Option<u64> {
+        let id = self.id.as_ref().ok()?;
+        (id.sequence == u64::MAX).then_some(id.ms)
+    }
+
+    fn offset(&self) -> Option<TimeZone> {
+        let seconds = DateTime::parse_from_rfc3339(&self.text)
+            .ok()?
+            .offset()
+            .local_minus_utc();
+        Offset::from_seconds(seconds).ok().map(TimeZone::fixed)
+    }
+
+    /// A time in the last second of a day stands for that day.
+    fn day(&self, zone: &TimeZone) -> Result<Date, DoctorError> {
+        let days = self
+            .time_ms()
+            .map(|ms| [ms, ms.saturating_add(1000)].map(|it| day_of(it, zone)));
+        let ended = days.and_then(|[day, next]| (day < next).then_some(day));
+        ended.or(parse_day(&self.text).ok()).ok_or_else(|| {
+            DoctorError::Usage(format!(
+                "{} is not the end of a day in the report's zone; with --by date, give a day such as 2026-12-31, and --zone",
+                self.text
+            ))
+        })
+    }
+}
+
+/// What places a ledger's entry in a period.
+#[derive(Args, Debug)]
+pub(super) struct Dating {
+    /// What places an entry in the period. With `date`, its ends are days, such as 2026-12-31
+    #[arg(long, value_enum, default_value = "time")]
+    by: By,
+    /// The time zone of the days, such as Europe/Berlin [default: the offset of a time, or UTC]
+    #[arg(long, value_parser = parse_zone)]
+    zone: Option<TimeZone>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum By {
+    /// When it was booked
+    Time,
+    /// Its value date
+    Date,
+}
+
+impl Dating {
+    /// `None` if the period goes by time.
+    pub(super) fn days(
+        &self,
+        after: Option<&Bound>,
+        until: Option<&Bound>,
+    ) -> Result<Option<Days>, DoctorError> {
+        if self.by == By::Time {
+            let usage = DoctorError::Usage("--zone needs --by date".to_owned());
+            return self.zone.is_none().ok_or(usage).map(|()| None);
+        }
+        let zone = self.zone.clone().or_else(|| until.or(after)?.offset());
+        let zone = zone.unwrap_or(TimeZone::UTC);
+        let [after, through] =
+            [after, until].map(|bound| bound.map(|it| it.day(&zone)).transpose());
+        let (after, through) = (after?, through?);
+        match through.is_some() && after > through {
+            true => Err(DoctorError::Usage(REVERSED.to_owned())),
+            false => Ok(Some(Days {
+                zone,
+                after,
+                through,
+            })),
+        }
+    }
+}
+
+/// The id that stands for a millisecond.
+const fn whole(ms: u64) -> StreamId {
+    let sequence = u64::MAX;
+    StreamId { ms, sequence }
+}
+
 /// The last id that a bound covers, so that equal bounds split a stream without an overlap.
 fn bound(text: &str) -> Result<StreamId, String> {
     let text = text.trim();
-    let whole = |ms| StreamId {
-        ms,
-        sequence: u64::MAX,
-    };
     if let Some(id) = text
         .parse()
         .ok()

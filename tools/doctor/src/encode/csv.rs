@@ -94,7 +94,7 @@ fn as_value(bytes: &[u8]) -> Cow<'_, [u8]> {
 }
 
 /// One stray byte would make a spreadsheet refuse or garble the whole file.
-pub(crate) fn as_utf8(bytes: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
+fn as_utf8(bytes: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
     if std::str::from_utf8(&bytes).is_ok() {
         return bytes;
     }
@@ -123,7 +123,8 @@ fn is_reformatted(cell: &[u8]) -> bool {
     }
 }
 
-fn marked(bytes: &[u8], first_needs_mark: fn(&[u8]) -> bool) -> Cow<'_, [u8]> {
+/// Puts `'` before each part that a spreadsheet may take for a cell with a formula. The caller judges the first.
+pub(crate) fn marked(bytes: &[u8], first_needs_mark: impl Fn(&[u8]) -> bool) -> Cow<'_, [u8]> {
     let parts = bytes.split_inclusive(|byte| OTHER_SEPARATORS.contains(byte));
     let parts = parts.enumerate().map(|(index, part)| match index {
         0 => (first_needs_mark(part), part),

@@ -1,4 +1,4 @@
-//! Reads a built-in ledger from a server, a data directory or a backup: its audit, statements, trial balance and export.
+//! Reads a built-in ledger from a server, a data directory or a backup: its audit, its reports and its close.
 //!
 //! The doctor only reads, in small pages, so payments go on. Entries that are missing or unreadable are an error.
 //!
@@ -9,8 +9,10 @@
 //! | `audit`, `observation` | compares the stored accounts and holds with the books |
 //! | `books`, `reversals`, `findings` | what the entries add up to, and which rules they break |
 //! | `period`, `bound` | the entries between two ids or times |
-//! | `postings` | a statement or an export: a row for each side of a leg |
-//! | `balances` | the trial balance |
+//! | `days` | value dates, and the entries between two of them |
+//! | `postings`, `rows` | a statement or an export, and the columns of an export |
+//! | `balances`, `tally` | the trial balance |
+//! | `close` | writes and verifies the evidence of a sealed period |
 //! | `table` | writes rows as CSV, JSON lines or Parquet |
 
 pub(crate) mod audit;
@@ -18,6 +20,8 @@ pub(crate) mod balances;
 mod books;
 mod bound;
 mod checksums;
+pub(crate) mod close;
+pub(crate) mod days;
 mod entries;
 mod findings;
 mod observation;
@@ -25,8 +29,10 @@ pub(crate) mod offline;
 mod period;
 pub(crate) mod postings;
 mod reversals;
+pub(crate) mod rows;
 pub(crate) mod source;
 pub(crate) mod table;
+mod tally;
 
 use self::entries::Entries;
 use self::source::{Place, Source};

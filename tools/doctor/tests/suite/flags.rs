@@ -51,7 +51,7 @@ fn run_with(variable: (&str, &str), line: &str, folder: &Path) -> (String, Strin
 fn subcommands_have_the_whole_of_each_shared_group_of_flags() {
     let all = subcommands();
     let servers = "restore,diff,migrate,journal archive,journal read,journal import,\
-        ledger audit,ledger statement,ledger balances,ledger export";
+        ledger audit,ledger statement,ledger balances,ledger export,ledger close,ledger verify";
     for (longs, names) in [
         (FILTERS, "restore,convert,merge,split,diff,memory,inspect"),
         (EXCLUSIONS, "convert,merge,split,diff,memory,inspect"),
@@ -149,7 +149,8 @@ fn a_dash_is_standard_output_or_is_refused() {
     for (name, command) in subcommands() {
         let outputs = ["output", "output-prefix", "suspects", "report", "keys-file"];
         let is_stream = |long| {
-            long == "output" && (streams.contains_key(&*name) || name.starts_with("ledger "))
+            let is_table = name.starts_with("ledger ") && name != "ledger close";
+            long == "output" && (streams.contains_key(&*name) || is_table)
         };
         let outputs = outputs
             .into_iter()

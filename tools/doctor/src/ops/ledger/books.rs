@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use foldhash::HashMap;
 use holdfast_formats::rdb::StreamId;
-use holdfast_ledger::Money;
 use holdfast_ledger::journal::{Basis, Change, Leg, Payment, Reservation, Side, Standing, Terms};
+use holdfast_ledger::{Date, Money};
 
 use super::findings::Findings;
 use super::reversals::Reversals;
@@ -21,6 +21,8 @@ pub(super) struct Books {
     pub(super) reversals: Reversals,
     pub(super) entries_count: u64,
     pub(super) findings: Findings,
+    /// The last day that is sealed.
+    sealed: Option<Date>,
     /// The entry that is being added.
     entry: StreamId,
 }
@@ -70,7 +72,9 @@ impl Books {
         (self.entry, self.entries_count) = (entry, self.entries_count + 1);
         fault.inspect(|it| self.note(it));
         match change {
-            None | Some(Change::Allow(_) | Change::Revoke(_) | Change::Seal(_)) => {}
+            // Who may do without a route depends on the ACL of its time, which no entry has.
+            None | Some(Change::Allow(_) | Change::Revoke(_)) => {}
+            Some(Change::Seal(day)) => self.seal(*day),
             Some(Change::Open(terms, decimals)) => self.open(terms, *decimals),
             Some(Change::Set(terms, standing)) => self.set(terms, *standing),
             Some(Change::Transfer(payment)) => self.transfer(payment),
@@ -128,6 +132,19 @@ impl Books {
         }
     }
 
+    fn seal(&mut self, day: Date) {
+        self.check_is_open(day);
+        self.sealed = self.sealed.max(Some(day));
+    }
+
+    fn check_is_open(&mut self, day: Date) {
+        if let Some(sealed) = self.sealed.filter(|it| day <= *it) {
+            self.note(&format!(
+                "its date is {day}, but the days through {sealed} are sealed"
+            ));
+        }
+    }
+
     fn transfer(&mut self, payment: &Payment<'_>) {
         let (leg, mut first) = (&payment.legs[0], Privilege::None);
         match &payment.basis {
@@ -156,6 +173,7 @@ impl Books {
 
     /// Funds are judged after all legs, and only where the available money has fallen.
     fn pay(&mut self, payment: &Payment<'_>, first: Privilege) {
+        payment.notes.date.inspect(|it| self.check_is_open(*it));
         let privilege_of = |at| match at {
             _ if payment.notes.is_forced => Privilege::Forced,
             0 => first,

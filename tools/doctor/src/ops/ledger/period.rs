@@ -19,7 +19,7 @@ use crate::ops::live::nodes::code_of;
 
 const NEEDS_HEAD: &str = "the server's clock was set back, so a period of times needs the permission to GET the ledger's name";
 
-type Visitor<'v> = &'v mut dyn FnMut(StreamId, &Unpacked<'_>) -> Result<(), DoctorError>;
+type Visitor<'v, T = ()> = &'v mut dyn FnMut(StreamId, &Unpacked<'_>) -> Result<T, DoctorError>;
 
 /// The reader stands before its first entry.
 #[derive(Clone, Copy)]
@@ -56,10 +56,21 @@ impl Ledger<'_> {
     /// Returns the last entry up to the period's end.
     pub(super) fn read(
         &mut self,
-        Period { after, until }: Period,
+        period: Period,
         visit: Visitor<'_>,
     ) -> Result<StreamId, JournalError> {
-        let (mut last, mut result) = (self.entries.position, Ok(()));
+        self.read_while(period, &mut |entry, unpacked| {
+            visit(entry, unpacked).map(ControlFlow::Continue)
+        })
+    }
+
+    /// Like `read`, but the visitor may end the period.
+    pub(super) fn read_while(
+        &mut self,
+        Period { after, until }: Period,
+        visit: Visitor<'_, ControlFlow<()>>,
+    ) -> Result<StreamId, JournalError> {
+        let (mut last, mut result) = (self.entries.position, Ok(ControlFlow::Continue(())));
         let is_unchecked = after.is_unchecked() || until.is_unchecked();
         let end = self
             .entries
@@ -76,12 +87,12 @@ impl Ledger<'_> {
                     }
                 }
                 // Without the head, only the rest of the journal shows that no later entry is in the period.
-                match result.is_err() || is_past && !until.is_unchecked() {
-                    true => ControlFlow::Break(()),
-                    false => ControlFlow::Continue(()),
+                match result {
+                    Ok(flow) if !is_past || until.is_unchecked() => flow,
+                    _ => ControlFlow::Break(()),
                 }
             })?;
-        result?;
+        result.map(drop)?;
         let damage = match end {
             End::Lost => Some(lost_end(self.entries.position)),
             _ => self

@@ -1,11 +1,12 @@
-//! `ledger statement` and `ledger export`: a row for each posting, which is one side of a leg. Oldest first.
+//! `ledger statement` and `ledger export`: the postings of a period, oldest first. A posting is one side of a leg.
 
 use holdfast_formats::rdb::StreamId;
-use holdfast_ledger::journal::{Leg, Side};
-use holdfast_ledger::{Money, time_of};
+use holdfast_ledger::time_of;
 
 use super::Ledger;
 use super::bound::time_in;
+use super::days::Days;
+use super::rows::{Rows, Subject, postings_of};
 use super::source::Place;
 use super::table::{Cell, Column, Format, Kind, Output, Table};
 use crate::ops::journal::error::JournalError;
@@ -24,21 +25,6 @@ const STATEMENT_COLUMNS: &[Column] = &[
 /// CSV has no `user`, so that its columns stay the same for all entries and releases.
 const STATEMENT_CSV_COLUMNS_COUNT: usize = 7;
 
-const EXPORT_COLUMNS: &[Column] = &[
-    ("entry", Kind::Text),
-    ("id", Kind::Text),
-    ("time", Kind::Time),
-    ("date", Kind::Date),
-    ("ref", Kind::Text),
-    ("user", Kind::Text),
-    ("account", Kind::Text),
-    ("other", Kind::Text),
-    ("asset", Kind::Text),
-    ("amount", Kind::Money),
-    ("balance", Kind::Money),
-    ("memo", Kind::Text),
-];
-
 /// Writes the postings of one account after the first id and up to the second.
 pub(crate) fn statement(
     mut ledger: Ledger<'_>,
@@ -52,9 +38,15 @@ pub(crate) fn statement(
         ledger.source.check_passed(ms)?;
     }
     let (period, mut printed) = (ledger.begin(ids)?, Printed::default());
+    // A start that the source has not reached would look like a period without payments.
+    if ledger.entries.position != ids[0] {
+        ledger
+            .source
+            .check_passed(ids[0].ms.try_into().unwrap_or(i64::MAX))?;
+    }
     let columns = match output.format {
         Format::Csv => &STATEMENT_COLUMNS[..STATEMENT_CSV_COLUMNS_COUNT],
-        Format::Json | Format::Parquet => STATEMENT_COLUMNS,
+        _ => STATEMENT_COLUMNS,
     };
     let mut table = Table::new(columns, output)?;
     ledger.read(period, &mut |entry, unpacked| {
@@ -68,7 +60,7 @@ pub(crate) fn statement(
             let cells = [
                 Cell::Entry(entry),
                 Cell::Time(ms),
-                Cell::Text(payment.id),
+                Cell::Id(payment.id),
                 Cell::Text(other.account),
                 Cell::Money(amount),
                 Cell::Money(own.balance),
@@ -86,62 +78,45 @@ pub(crate) fn statement(
     Ok(table.finish()?)
 }
 
-/// Writes all postings after the first id and up to the second. Returns their number, and the entry after
+/// Writes all rows after the first id and up to the second. Returns their number, and the entry after
 /// which the next export goes on.
 pub(crate) fn export(
     mut ledger: Ledger<'_>,
     ids @ [after, until]: [StreamId; 2],
+    subject: Subject,
     output: Output<'_>,
 ) -> Result<(u64, StreamId), JournalError> {
     ledger.check_has(None)?;
-    if let Some(ms) = time_in(until) {
+    for ms in ids.into_iter().filter_map(time_in) {
         ledger.source.check_passed(ms)?;
     }
-    let (period, mut count) = (ledger.begin(ids)?, 0);
+    let period = ledger.begin(ids)?;
     if time_in(after).is_none() && ledger.entries.position != after {
         return Err(lacks(after));
     }
-    let mut table = Table::new(EXPORT_COLUMNS, output)?;
+    let mut rows = Rows::new(subject, output)?;
     let last = ledger.read(period, &mut |entry, unpacked| {
-        let Some(payment) = unpacked.change.payment() else {
-            return Ok(());
-        };
-        for leg in &payment.legs {
-            for (own, other, amount) in postings_of(leg) {
-                count += 1;
-                table.write(&[
-                    Cell::Entry(entry),
-                    Cell::Text(payment.id),
-                    Cell::Time(time_of(entry)),
-                    Cell::Date(payment.notes.date),
-                    Cell::Text(payment.notes.reference),
-                    Cell::Text(unpacked.user.unwrap_or_default()),
-                    Cell::Text(own.account),
-                    Cell::Text(other.account),
-                    Cell::Text(leg.asset),
-                    Cell::Money(amount),
-                    Cell::Money(own.balance),
-                    Cell::Text(payment.notes.memo),
-                ])?;
-            }
-        }
-        Ok(())
+        rows.write(entry, unpacked, None)
     })?;
     if time_in(until).is_none() && ![StreamId::MAX, last].contains(&until) {
         return Err(lacks(until));
     }
-    table.finish()?;
-    Ok((count, last))
+    Ok((rows.finish()?, last))
 }
 
-/// Each account of a leg, with the other one and what it has gained.
-fn postings_of<'l, 'a>(leg: &'l Leg<'a>) -> [(&'l Side<'a>, &'l Side<'a>, Money); 2] {
-    let units = -leg.amount.units;
-    let paid = Money {
-        units,
-        ..leg.amount
-    };
-    [(&leg.from, &leg.to, paid), (&leg.to, &leg.from, leg.amount)]
+/// Writes the rows of a period of value dates, and returns their number.
+pub(crate) fn export_days(
+    mut ledger: Ledger<'_>,
+    days: &Days,
+    subject: Subject,
+    output: Output<'_>,
+) -> Result<u64, JournalError> {
+    ledger.check_has(None)?;
+    let mut rows = Rows::new(subject, output)?;
+    ledger.read_days(days, &mut |entry, unpacked, day| {
+        rows.write(entry, unpacked, Some(day))
+    })?;
+    Ok(rows.finish()?)
 }
 
 fn lacks(entry: StreamId) -> JournalError {

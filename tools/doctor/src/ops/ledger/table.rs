@@ -1,13 +1,16 @@
 //! `Table`: writes rows as CSV, JSON lines or Parquet. Amounts stay exact, and users' text stays text.
 
 mod parquet;
+mod text;
 
+use std::borrow::Cow;
 use std::io::{self, Write};
 use std::path::Path;
 
 use clap::ValueEnum;
 use holdfast_formats::rdb::StreamId;
-use holdfast_ledger::{Date, Money};
+use holdfast_ledger::Money;
+use jiff::civil::Date;
 
 use self::parquet::ParquetFile;
 use crate::base::clock::utc_text;
@@ -23,6 +26,9 @@ pub(crate) enum Format {
     Json,
     /// Apache Parquet
     Parquet,
+    /// CSV without the marks for spreadsheets.
+    #[value(skip)]
+    ExactCsv,
 }
 
 pub(crate) struct Output<'o> {
@@ -40,21 +46,29 @@ pub(super) enum Kind {
     Time,
     Date,
     Money,
+    Number,
+    Flag,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) enum Cell<'c> {
+    /// It fits every column.
+    #[default]
+    Null,
     Text(&'c [u8]),
-    /// It belongs in a column of text.
+    /// A caller's id or reference. This and the next belong in a column of text.
+    Id(&'c [u8]),
     Entry(StreamId),
     /// In Unix milliseconds.
     Time(u64),
-    Date(Option<Date>),
+    Date(Date),
     Money(Money),
+    Number(u64),
+    Flag(bool),
 }
 
 pub(super) struct Table<'t> {
-    columns: &'static [Column],
+    columns: Vec<Column>,
     output: Output<'t>,
     parquet: Option<ParquetFile>,
     line: Vec<u8>,
@@ -65,17 +79,30 @@ pub(super) struct Table<'t> {
 impl Format {
     pub(crate) const fn ending(self) -> &'static str {
         match self {
-            Self::Csv => "csv",
+            Self::Csv | Self::ExactCsv => "csv",
             Self::Json => "json",
             Self::Parquet => "parquet",
         }
     }
 }
 
+impl<'c> Cell<'c> {
+    /// What a user has given, if it is such a cell.
+    fn text(self) -> Option<Cow<'c, [u8]>> {
+        match self {
+            Self::Id(bytes) if let Some(uuid) = text::binary_uuid(bytes) => {
+                Some(uuid.to_string().into_bytes().into())
+            }
+            Self::Text(bytes) | Self::Id(bytes) => Some(bytes.into()),
+            _ => None,
+        }
+    }
+}
+
 impl<'t> Table<'t> {
-    pub(super) fn new(columns: &'static [Column], output: Output<'t>) -> Result<Self, DoctorError> {
+    pub(super) fn new(columns: &[Column], output: Output<'t>) -> Result<Self, DoctorError> {
         let mut table = Self {
-            columns,
+            columns: columns.to_vec(),
             output,
             parquet: None,
             line: Vec::new(),
@@ -83,7 +110,7 @@ impl<'t> Table<'t> {
         };
         let names = Vec::from_iter(columns.iter().map(|it| it.0));
         let written = match table.output.format {
-            Format::Csv => writeln!(table.output.stream, "{}", names.join(",")),
+            Format::Csv | Format::ExactCsv => writeln!(table.output.stream, "{}", names.join(",")),
             Format::Json => Ok(()),
             Format::Parquet => ParquetFile::new(columns).map(|it| table.parquet = Some(it)),
         };
@@ -111,10 +138,17 @@ impl<'t> Table<'t> {
 
     fn write_csv(&mut self, cells: &[Cell<'_>]) -> io::Result<()> {
         for &cell in cells {
-            match cell {
-                Cell::Text(text) => csv::cell(&csv::as_text(text), &mut self.line),
+            match cell.text() {
+                Some(mut bytes) => {
+                    if self.output.format == Format::Csv
+                        && let Cow::Owned(marked) = text::marked(&bytes)
+                    {
+                        bytes = marked.into();
+                    }
+                    csv::cell(&text::escaped_for_csv(&bytes), &mut self.line)
+                }
                 // A negative amount is no formula, so it stays a number.
-                _ => self.put(cell),
+                None => self.put(cell),
             }?;
             self.line.push(b',');
         }
@@ -124,14 +158,16 @@ impl<'t> Table<'t> {
     }
 
     fn write_json(&mut self, cells: &[Cell<'_>]) -> io::Result<()> {
-        for (&(name, _), &cell) in self.columns.iter().zip(cells) {
-            self.line
-                .push(if self.line.is_empty() { b'{' } else { b',' });
-            json::text(name.as_bytes(), &mut self.line);
+        for (at, &cell) in cells.iter().enumerate() {
+            self.line.push(if at == 0 { b'{' } else { b',' });
+            json::text(self.columns[at].0.as_bytes(), &mut self.line);
             self.line.push(b':');
             match cell {
-                Cell::Text(text) => json::text(text, &mut self.line),
-                Cell::Date(None) => self.line.extend_from_slice(b"null"),
+                _ if let Some(bytes) = cell.text() => {
+                    json::text(&text::escaped(&bytes), &mut self.line)
+                }
+                Cell::Null => self.line.extend_from_slice(b"null"),
+                Cell::Number(_) | Cell::Flag(_) => self.put(cell)?,
                 // Amounts are strings, because most parsers would round a number.
                 _ => {
                     self.line.push(b'"');
@@ -146,10 +182,10 @@ impl<'t> Table<'t> {
             .write_all(&json_text::as_text(&self.line))
     }
 
-    /// Adds a cell to the line, without quotes or escapes.
+    /// Adds a cell that needs no quotes or escapes to the line.
     fn put(&mut self, cell: Cell<'_>) -> io::Result<()> {
         match cell {
-            Cell::Text(text) => self.line.write_all(text),
+            Cell::Null | Cell::Text(_) | Cell::Id(_) => Ok(()),
             Cell::Entry(entry) => write!(self.line, "{entry}"),
             Cell::Time(ms) => {
                 if self.time.0 != ms {
@@ -157,8 +193,10 @@ impl<'t> Table<'t> {
                 }
                 self.line.write_all(self.time.1.as_bytes())
             }
-            Cell::Date(date) => date.map_or(Ok(()), |it| write!(self.line, "{it}")),
-            Cell::Money(money) => write!(self.line, "{money}"),
+            Cell::Date(date) => write!(self.line, "{date}"),
+            Cell::Money(money) => self.line.write_all(&money.text()),
+            Cell::Number(number) => write!(self.line, "{number}"),
+            Cell::Flag(flag) => write!(self.line, "{flag}"),
         }
     }
 

@@ -286,3 +286,23 @@ fn reversals_never_exceed_their_original() {
     let twice = refunded().reverse("back", &[("ann", "shop", 1)], &[1]);
     twice.finds(&["it is reversed, but is a reversal itself, or comes later"]);
 }
+
+#[test]
+fn no_seal_or_payment_goes_back_to_a_sealed_day() {
+    let day = |text: &str| Date::parse(text.as_bytes()).expect("a day");
+    let sealed = || Journal::new().with(&Change::Seal(day("2026-11-30")));
+    let dated = |date| {
+        let mut payment = sealed().payment("a", &[("ann", "shop", 1)], Basis::None);
+        payment.notes.date = Some(day(date));
+        [Change::Transfer(payment), Change::Seal(day(date))]
+    };
+    for change in dated("2026-12-01") {
+        sealed().with(&change).finds(&[]);
+    }
+    for date in ["2026-11-30", "2025-12-31"] {
+        let finding = format!("its date is {date}, but the days through 2026-11-30 are sealed");
+        for change in dated(date) {
+            sealed().with(&change).finds(&[&finding]);
+        }
+    }
+}

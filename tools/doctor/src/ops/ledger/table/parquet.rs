@@ -8,8 +8,8 @@ use std::mem::take;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chrono::NaiveDate;
-use holdfast_ledger::{Date, Money};
+use holdfast_ledger::Money;
+use jiff::civil::date;
 use parquet::basic::Compression;
 use parquet::column::writer::ColumnWriter;
 use parquet::data_type::ByteArray;
@@ -18,8 +18,7 @@ use parquet::file::properties::WriterProperties;
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
 
-use super::{Cell, Column, Kind};
-use crate::encode::csv;
+use super::{Cell, Column, Kind, text};
 
 const DIGITS: u32 = 38;
 const DECIMALS: u32 = 18;
@@ -37,7 +36,7 @@ pub(super) struct ParquetFile {
 struct Values {
     /// For each row, 1 if it has a value.
     levels: Vec<i16>,
-    /// Times or dates.
+    /// Times, dates, numbers or flags.
     numbers: Vec<i64>,
     /// Texts or amounts, and where each of them ends.
     bytes: Vec<u8>,
@@ -50,6 +49,8 @@ impl ParquetFile {
             Kind::Text => format!("optional binary {name} (STRING);"),
             Kind::Time => format!("optional int64 {name} (TIMESTAMP(MILLIS, true));"),
             Kind::Date => format!("optional int32 {name} (DATE);"),
+            Kind::Number => format!("optional int64 {name};"),
+            Kind::Flag => format!("optional boolean {name};"),
             Kind::Money => {
                 format!("optional fixed_len_byte_array(16) {name} (DECIMAL({DIGITS}, {DECIMALS}));")
             }
@@ -98,15 +99,22 @@ impl ParquetFile {
 
 impl Values {
     fn push(&mut self, cell: Cell<'_>) -> io::Result<()> {
-        let is_null = matches!(cell, Cell::Text([]) | Cell::Date(None));
+        let is_null = matches!(cell, Cell::Null | Cell::Text([]) | Cell::Id([]));
         self.levels.push((!is_null).into());
         let start = self.bytes.len();
         match cell {
-            Cell::Text(text) => self.bytes.extend_from_slice(&csv::as_utf8(text.into())),
+            Cell::Null | Cell::Text(_) | Cell::Id(_) => self
+                .bytes
+                .extend_from_slice(&text::escaped(&cell.text().unwrap_or_default())),
             Cell::Entry(entry) => write!(self.bytes, "{entry}")?,
             Cell::Money(money) => self.bytes.extend(scaled(money)?.to_be_bytes()),
-            Cell::Time(ms) => self.numbers.push(ms.try_into().unwrap_or(i64::MAX)),
-            Cell::Date(date) => self.numbers.extend(date.map(days_since_1970)),
+            Cell::Time(number) | Cell::Number(number) => {
+                self.numbers.push(number.try_into().unwrap_or(i64::MAX))
+            }
+            Cell::Date(day) => self
+                .numbers
+                .push(day.duration_since(date(1970, 1, 1)).as_hours() / 24),
+            Cell::Flag(flag) => self.numbers.push(flag.into()),
         }
         if self.bytes.len() > start {
             self.ends.push(self.bytes.len());
@@ -130,6 +138,10 @@ impl Values {
                 let days = self.numbers.into_iter().map(i32::try_from);
                 it.write_batch(&days.collect::<Result<Vec<_>, _>>()?, levels, None)
             }
+            ColumnWriter::BoolColumnWriter(it) => {
+                let flags = self.numbers.iter().map(|it| *it != 0);
+                it.write_batch(&Vec::from_iter(flags), levels, None)
+            }
             _ => unreachable!("the schema has no other type"),
         }
     }
@@ -146,10 +158,4 @@ fn scaled(money: Money) -> io::Result<i128> {
                 "{money} has more than {digits} digits before the point; choose CSV or JSON lines"
             ))
         })
-}
-
-fn days_since_1970(date: Date) -> i64 {
-    let (year, month, day) = date.parts();
-    let date = NaiveDate::from_ymd_opt(year.cast_signed(), month, day);
-    (date.expect("a ledger takes only valid dates") - NaiveDate::default()).num_days()
 }

@@ -26,6 +26,8 @@ pub(super) type LedgerId = (u64, Vec<u8>);
 pub(super) struct Later {
     pub(super) entries_count: u64,
     pub(super) ids: BTreeMap<Vec<u8>, IdState>,
+    /// The days that were sealed.
+    pub(super) seals: BTreeSet<String>,
     /// Whether the ledger may have had calls after those of this log.
     pub(super) may_go_on: bool,
 }
@@ -46,6 +48,8 @@ pub(crate) struct RestoredLedger {
     /// How many later entries of its journal are gone, at least.
     pub(super) lost_entries: u64,
     pub(super) voided_ids: u64,
+    /// The days of the seals that are gone.
+    pub(super) undone_seals: BTreeSet<String>,
     #[serde(skip)]
     pub(super) id: LedgerId,
     /// The key whose RENAME ends the restore in the server's log.
@@ -55,8 +59,12 @@ pub(crate) struct RestoredLedger {
 
 impl RestoredLedger {
     pub(super) fn to_text(&self, verb: &str) -> String {
+        let seals = match Vec::from_iter(self.undone_seals.iter().cloned()).join(", ") {
+            days if days.is_empty() => days,
+            days => format!("; seals UNDONE: {days}"),
+        };
         format!(
-            "the ledger {} (db {}) {verb} restored whole; later entries LOST: {}; later ids voided: {}\n",
+            "the ledger {} (db {}) {verb} restored whole; later entries LOST: {}; later ids voided: {}{seals}\n",
             self.name, self.database, self.lost_entries, self.voided_ids
         )
     }
@@ -147,7 +155,11 @@ impl Later {
             return;
         };
         let (has_entry, state) = match kind.as_slice() {
-            b"OPEN" | b"SET" => (true, None),
+            b"OPEN" | b"SET" | b"ALLOW" | b"REVOKE" => (true, None),
+            b"SEAL" => {
+                self.seals.insert(printable(id));
+                (true, None)
+            }
             b"HOLD" => (true, Some(IdState::Held)),
             b"TRANSFER" | b"REVERSE" | b"CAPTURE" | b"VOID" | b"EXPIRE" => {
                 (true, Some(IdState::Final))

@@ -3,6 +3,7 @@
 //! Each run has a prefix of its own, so that two runs never mix their keys. One further key holds that
 //! prefix, so that the next run finds what a killed one has left.
 
+use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, RandomState};
 
 use holdfast_engine::keyspace::DatabaseIndex;
@@ -48,6 +49,15 @@ enum Occupant {
     MustBeAbsent,
     AnyLedger,
     OtherKey,
+}
+
+/// What a restore takes back.
+struct Undone {
+    voided_ids: u64,
+    /// Those of them that are known.
+    listed: Vec<Vec<u8>>,
+    /// Their days.
+    seals: BTreeSet<String>,
 }
 
 impl Restorer<'_> {
@@ -122,10 +132,14 @@ impl Restorer<'_> {
         let sizes = [if is_absent { 0 } else { bytes }, bytes];
         self.memory
             .reserve_pieces(&mut self.nodes, &self.plan, name, sizes)?;
-        let (voided_ids, listed) = match self.plan.is_dry_run {
+        let undone = match self.plan.is_dry_run {
             true => {
                 self.send_volumes(ledger)?;
-                (later.ids.len() as u64, later.ids.keys().cloned().collect())
+                Undone {
+                    voided_ids: later.ids.len() as u64,
+                    listed: later.ids.keys().cloned().collect(),
+                    seals: BTreeSet::new(),
+                }
             }
             false => self.replace_ledger(ledger, later, occupant)?,
         };
@@ -137,15 +151,16 @@ impl Restorer<'_> {
             database: source,
             name: printable(name),
             lost_entries: later.entries_count.max(newer_count),
-            voided_ids,
+            voided_ids: undone.voided_ids,
+            undone_seals: &undone.seals | &later.seals,
             id: (source, name.to_vec()),
             staged_head: ledger.staged(name),
         });
-        for id in &listed {
+        for id in &undone.listed {
             self.note(subject, Reason::voided(id));
         }
-        if voided_ids > listed.len() as u64 {
-            let (name, count) = (printable(name), listed.len());
+        if undone.voided_ids > undone.listed.len() as u64 {
+            let (name, count) = (printable(name), undone.listed.len());
             let what =
                 format!("the server has listed only {count} voided ids of the ledger {name}");
             self.tally.missing.push(what);
@@ -227,13 +242,12 @@ impl Restorer<'_> {
         }
     }
 
-    /// Returns the number of voided ids, and those that the server has listed.
     fn replace_ledger(
         &mut self,
         ledger: Ledger<'_>,
         later: &Later,
         occupant: Occupant,
-    ) -> Result<(u64, Vec<Vec<u8>>), String> {
+    ) -> Result<Undone, String> {
         let name = ledger.name;
         let pointer = staged_key(name, STAGING, name).expect(VALID);
         let earlier = self.send(name, &[b"GET", &pointer])?;
@@ -252,7 +266,7 @@ impl Restorer<'_> {
                 printable(name)
             ));
         }
-        voided_in(&swapped?, occupant).ok_or_else(|| "LEDGER.RESTORE has an odd reply".to_owned())
+        undone_in(&swapped?, occupant).ok_or_else(|| "LEDGER.RESTORE has an odd reply".to_owned())
     }
 
     fn stage(&mut self, ledger: Ledger<'_>, later: &Later) -> Result<(), String> {
@@ -370,13 +384,22 @@ fn bytes_of(key: &Stored<'_>) -> u64 {
 }
 
 /// Takes the replies to [`Restorer::swap`].
-fn voided_in(replies: &[u8], occupant: Occupant) -> Option<(u64, Vec<Vec<u8>>)> {
+fn undone_in(replies: &[u8], occupant: Occupant) -> Option<Undone> {
     let mut reply = Nested::sequence(replies).last()?;
     if occupant == Occupant::MustBeAbsent {
         reply = reply.items()?.last()?;
     }
     let mut items = reply.items()?;
-    let (count, ids) = (items.next()?.count()?, items.next()?.items()?);
-    let ids = ids.map(|it| Some(it.bytes()?.to_vec()));
-    Some((count, ids.collect::<Option<_>>()?))
+    let (voided_ids, ids) = (items.next()?.count()?, items.next()?.items()?);
+    // Release 0.8.0 has no seals.
+    let seals = items.next().and_then(Nested::items).into_iter().flatten();
+    Some(Undone {
+        voided_ids,
+        listed: ids
+            .map(|it| Some(it.bytes()?.to_vec()))
+            .collect::<Option<_>>()?,
+        seals: seals
+            .map(|it| it.bytes().map(printable))
+            .collect::<Option<_>>()?,
+    })
 }
