@@ -145,6 +145,15 @@ impl Store {
         self.measure(name)
     }
 
+    /// Changes the times of a damaged file and of its folder. The uploader then reads it, and puts the backup's copy
+    /// back. Blocks.
+    pub(crate) fn touch(&self, name: VolumeName) -> io::Result<()> {
+        let touch =
+            |path: &Path| std::fs::File::open(path)?.set_modified(std::time::SystemTime::now());
+        touch(&self.folder().path_of(name))?;
+        touch(self.folder().path())
+    }
+
     /// Notes the size of a file. Blocks.
     pub(crate) fn measure(&self, name: VolumeName) -> io::Result<()> {
         let bytes = self.folder().path_of(name).metadata()?.len();

@@ -113,6 +113,10 @@ async fn examine(shared: &Shared, suspects: BTreeSet<VolumeName>) {
     for (name, error) in &lost {
         news.extend(raise_alarm(&mut shared.borrow_mut(), *name, error).then_some(*name));
     }
+    for &name in &news {
+        // A missing file has changed the folder already.
+        drop(on_disk(shared, move |store| store.touch(name)).await);
+    }
     let mut peers = peers(&shared.borrow());
     for (name, _) in lost {
         if replace(shared, name, &mut peers).await {

@@ -1,6 +1,8 @@
 //! Turns the source of `--import` into a local file. The server cannot read backups, so
 //! `holdfast-doctor restore` writes one as an RDB file into a temporary folder of the data directory.
 
+mod report;
+
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
@@ -10,6 +12,7 @@ use std::time::Duration;
 use holdfast_config::Config;
 use tracing::{info, warn};
 
+use self::report::{Report, Superseded};
 use super::ImportError;
 use crate::migration::state::queue::Counts;
 use crate::migration::state::source::restore::Restored;
@@ -30,12 +33,6 @@ const DOCTOR_BYTES_DEFAULT: usize = 1 << 30;
 const BACKUP_FILE: &str = "holdfast-backup";
 /// The folder of its later generations, which restore without that file.
 const GENERATIONS_FOLDER: &str = "generations";
-/// Begins the doctor's warning that it has not restored the newest generation.
-const SUPERSEDED_PREFIX: &str = "WARNING: another database has taken";
-/// Begins each line about a part that it has left undone.
-const NOT_DONE_PREFIX: &str = "NOT DONE: ";
-/// Begins the line with the time of the restored state, which ends at a comma.
-const MOMENT_PREFIX: &str = "the chosen moment is ";
 const KEY_FILE_VARIABLE: &str = "HOLDFAST_BACKUP_KEY_FILE";
 const URL_PREFIX: &[u8] = b"s3://";
 /// How often to check whether the doctor has exited.
@@ -48,8 +45,9 @@ const QUOTED_LINES_MAX: usize = 10;
 /// The files of an import. A restored backup is deleted when this is dropped.
 pub(super) struct Input {
     path: PathBuf,
-    /// The doctor's warning, which has the other's id, if another database has the location now.
-    pub(super) superseded: Option<String>,
+    pub(super) superseded: Option<Superseded>,
+    /// The volumes that a restored backup lacks.
+    pub(super) lost_volumes: Vec<String>,
     /// The time of a restored state.
     moment: Option<String>,
     _folder: Option<Owned<Folder>>,
@@ -67,6 +65,7 @@ impl Input {
             return Ok(Self {
                 path: source.to_owned(),
                 superseded: None,
+                lost_volumes: Vec::new(),
                 moment: None,
                 _folder: None,
             });
@@ -75,46 +74,44 @@ impl Input {
         let (given, thread) = (source.to_owned(), files::thread(&shared.borrow()).clone());
         let folder = config.dir.join(IMPORT_FOLDER);
         let (path, messages) = (folder.join("backup.rdb"), folder.join("doctor.log"));
-        let (output, log) = (path.clone(), messages.clone());
+        let json = folder.join("report.json");
+        let (output, log, report) = (path.clone(), messages.clone(), json.clone());
         info!(source = %source.display(), "restoring the backup with {DOCTOR}");
         let start = move || {
             fs::create_dir(&folder).map_err(ImportError::Mark)?;
             let folder = thread.own(Folder(folder));
             let mut command = restore_command(&config, &given, &output);
             command.args(time.iter().flat_map(|time| ["--to-time", time]));
+            command.stdout(File::create(report).map_err(ImportError::Mark)?);
             let running = Running::start(command, &log)?;
             Ok::<_, ImportError>((folder, thread.own(running)))
         };
         let (folder, running) = files::run(shared, start).await?;
         let status = await_exit(shared, running).await.map_err(cannot_run)?;
-        let output = files::run(shared, || fs::read(messages)).await;
-        let output = output.map_err(ImportError::Mark)?;
-        let output = String::from_utf8_lossy(&output);
-        let said = last_lines(&output);
-        let superseded = output.lines().find(|it| it.starts_with(SUPERSEDED_PREFIX));
-        let not_done = Vec::from_iter(
-            output
-                .lines()
-                .filter_map(|it| it.strip_prefix(NOT_DONE_PREFIX)),
+        let read = || Ok::<_, io::Error>((fs::read(json)?, fs::read(messages)?));
+        let (json, messages) = files::run(shared, read).await.map_err(ImportError::Mark)?;
+        let report = match status.code() {
+            Some(0 | 1) => Report::parse(&json),
+            _ => Err(last_lines(&String::from_utf8_lossy(&messages))),
+        };
+        let report = report
+            .map_err(|why| ImportError::Backup(format!("{DOCTOR} failed ({status}): {why}")))?;
+        let (log_id, notes) = (report.log_id, report.notes.join("; "));
+        info!(
+            log_id,
+            index = report.last_index,
+            notes,
+            "restored the backup"
         );
-        // The caller decides about a superseded backup, because the other database may be this one.
-        let is_only_superseded =
-            status.code() == Some(1) && superseded.is_some() && not_done.len() == 1;
-        if !status.success() && !is_only_superseded {
-            let reason = format!("{DOCTOR} failed ({status}): {said}");
-            return Err(ImportError::Backup(reason));
-        }
-        info!(report = said, "restored the backup");
-        for warning in output.lines().filter_map(|it| it.strip_prefix("WARNING: ")) {
+        let of_owner = report.superseded.iter().map(|it| &it.warning);
+        for warning in of_owner.chain(&report.warnings).chain(&report.lost_volumes) {
             warn!(warning, "the restored backup may not be the intended state");
         }
-        let moment = output
-            .lines()
-            .find_map(|it| it.strip_prefix(MOMENT_PREFIX)?.split(',').next());
         Ok(Self {
             path,
-            superseded: superseded.map(str::to_owned),
-            moment: Some(moment.unwrap_or("unknown").to_owned()),
+            superseded: report.superseded,
+            lost_volumes: report.lost_volumes,
+            moment: Some(report.moment.utc.unwrap_or_else(|| "unknown".to_owned())),
             _folder: Some(folder),
         })
     }
@@ -260,6 +257,8 @@ fn restore_command(config: &Config, source: &Path, output: &Path) -> Command {
     let mut command = doctor();
     command.arg("restore").arg(as_argument(source));
     command.arg("--output").arg(output).stdin(Stdio::null());
+    // The import refuses lost volumes itself, in one list with its other losses.
+    command.args(["--json", "--allow-loss"]);
     // The doctor's default format lacks the XNACK and IDMP state of streams.
     command.args(["--to", "rdb17"]);
     // The node is empty until the doctor has exited, so the doctor may use its memory. Only a part of
@@ -288,11 +287,10 @@ fn cannot_run(error: impl std::fmt::Display) -> ImportError {
     ))
 }
 
-/// The end of the doctor's output, as one line. Lines that quote clients' data stay out of the log.
+/// The end of the doctor's output, as one line.
 fn last_lines(output: &str) -> String {
-    let has_data = |line: &str| line.starts_with("last change") || line.starts_with("first change");
     let lines = output.lines().map(str::trim);
-    let lines: Vec<&str> = lines.filter(|it| !it.is_empty() && !has_data(it)).collect();
+    let lines: Vec<&str> = lines.filter(|it| !it.is_empty()).collect();
     let quoted = &lines[lines.len().saturating_sub(QUOTED_LINES_MAX)..];
     quoted.join("; ").replace(char::is_control, " ")
 }
@@ -306,10 +304,9 @@ struct Running {
 }
 
 impl Running {
-    /// Starts the doctor, with its output in the file `messages`.
+    /// Starts the doctor, with its standard error in the file `messages`.
     fn start(mut command: Command, messages: &Path) -> Result<Self, ImportError> {
         let log = File::create(messages).map_err(ImportError::Mark)?;
-        command.stdout(log.try_clone().map_err(ImportError::Mark)?);
         Ok(Self {
             messages: BufReader::new(File::open(messages).map_err(ImportError::Mark)?),
             child: command.stderr(log).spawn().map_err(cannot_run)?,

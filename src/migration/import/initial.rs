@@ -156,9 +156,10 @@ async fn fetch(shared: &Shared, plan: &Plan) -> Result<Input, ImportError> {
 /// Refuses a restored state that this cluster cannot take, or that is probably not the intended one.
 async fn check(shared: &Shared, plan: &Plan, input: &Input) -> Result<(), ImportError> {
     let own_id = shared.borrow().group.replication().owner().name();
-    if let Some(warning) = &input.superseded
-        && !warning.split(' ').any(|it| parse_hex(it) == Some(own_id))
+    if let Some(superseded) = &input.superseded
+        && parse_hex(&superseded.owner) != Some(own_id)
     {
+        let warning = &superseded.warning;
         return Err(ImportError::Backup(format!(
             "{warning}. To restore it regardless, give the latest restorable moment of `holdfast-doctor check` as the time"
         )));
@@ -173,7 +174,8 @@ async fn check(shared: &Shared, plan: &Plan, input: &Input) -> Result<(), Import
     {
         return Ok(());
     }
-    let (map, losses) = identity::to_adopt(shared, input.path()).await?;
+    let (map, mut losses) = identity::to_adopt(shared, input.path()).await?;
+    losses.extend(&input.lost_volumes);
     match map {
         Some(map) if plan.request.time.is_none() && !shards::is_alone(&map) => {
             Err(ImportError::Backup(format!(

@@ -211,7 +211,9 @@ fn a_backup_is_restored_by_the_doctor_beside_the_server() {
     expect_failure("the backup has no base");
 
     fs::write(path("state.rdb"), snapshot_after(&["SET a 1"])).expect("written");
-    install_doctor(r#"printf '%s|' "$@" > arguments; command -p cp state.rdb "$4""#);
+    install_doctor(
+        r#"printf '%s|' "$@" > arguments; command -p cp state.rdb "$4"; echo '{"version": 1}'"#,
+    );
     let mut host = Host::new("true");
     command.arg("--unixsocket").arg(host.path("socket"));
     host.process = Some(command.stderr(Stdio::null()).spawn().expect("it starts"));
@@ -219,7 +221,9 @@ fn a_backup_is_restored_by_the_doctor_beside_the_server() {
     let arguments = fs::read_to_string(path("arguments")).expect("the doctor ran");
     assert!(
         arguments.starts_with("restore|./my backup|--output|")
-            && arguments.ends_with("/data/import.tmp/backup.rdb|--to|rdb17|--to-time|10m ago|"),
+            && arguments.ends_with(
+                "/data/import.tmp/backup.rdb|--json|--allow-loss|--to|rdb17|--to-time|10m ago|"
+            ),
         "{arguments}"
     );
     eventually("the restored file is deleted", || {

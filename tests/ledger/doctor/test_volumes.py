@@ -167,14 +167,17 @@ def test_check_names_each_missing_and_damaged_volume(node, wallet):
     assert "it is another volume" in said(wallet, "check", missing, status=1)
 
 
-def test_a_restore_takes_the_historys_copy_and_fails_without_any(node, wallet):
+def test_a_restore_takes_the_historys_copy_and_then_the_logs(node, wallet):
     name = wallet.saved[0].name
     (of_history,) = wait_for(lambda: list(node.directory.glob(f"history/*/volumes/{name}")), "the history's copy")
     node.kill()
     wallet.saved[0].unlink()
     wallet.run("restore", node.directory)
     damage(of_history)
-    for command in ("restore", "repair", "convert"):
-        report = said(wallet, command, node.directory, "--to", "rdb14", "--output", f"{command}.rdb", status=1)
-        assert (name in report, LOST in report) == (True, True)
-    assert name not in {it.name for it in volumes_of(wallet)}
+    report = said(wallet, "convert", node.directory, "--to", "rdb14", "--output", "convert.rdb", status=1)
+    assert (name in report, LOST in report) == (True, True)
+    for command in ("restore", "repair"):
+        assert name not in {it.name for it in volumes_of(wallet)}
+        assert "the log has made it again" in said(wallet, command, node.directory, "--output", f"{command}.rdb")
+        wallet.run("check", f"{command}.rdb")
+        (wallet.directory / "volumes" / name).unlink()

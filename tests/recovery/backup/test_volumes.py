@@ -1,11 +1,12 @@
-"""The volumes of a ledger in a backup: uploaded once, verified, expired, and put back on the node."""
+"""The volumes of a ledger in a backup: uploaded, read back, replaced, expired, and put back on the node."""
 
 import itertools
 import json
+import os
 import shutil
 
 import pytest
-from servers.polling import wait_for
+from servers.polling import WAIT_SECONDS_MAX, wait_for
 
 from .scene import Node
 
@@ -52,10 +53,18 @@ def copies_of(node, stored_object):
     return [node.directory / "volumes" / name, *node.directory.glob(f"history/*/volumes/{name}")]
 
 
-def damage(path):
-    content = bytearray(path.read_bytes())
-    content[-1] ^= 1
+def damage(path, at=-1):
+    """Like a bad sector, it leaves the file's size and times alone."""
+    content, times = bytearray(path.read_bytes()), path.stat()
+    content[at] ^= 1
     path.write_bytes(content)
+    os.utime(path, ns=(times.st_atime_ns, times.st_mtime_ns))
+
+
+def back_up_without_log(scene, node):
+    """A first backup with this retention begins at the newest snapshot, so its log cannot make the volumes again."""
+    scene.backup(node, "--keep", "1ms")
+    assert not any(scene.directory.glob("backup/log/00000000000000000001-*"))
 
 
 def test_each_volume_is_uploaded_once_and_a_new_node_gets_them_all(scene, node):
@@ -97,21 +106,102 @@ def test_a_volume_expires_with_the_last_base_that_names_it(scene, node):
 
 @pytest.mark.parametrize("harm", ["missing", "damaged", "missing-with-the-manifest"])
 def test_a_backup_that_lacks_a_volume_fails_until_it_is_uploaded_again(scene, node, harm):
-    scene.backup(node, "--keep", "1ms")
+    back_up_without_log(scene, node)
     victim = stored(scene)[0]
+    name = victim.name.removesuffix(".age")
     damage(victim) if harm == "damaged" else victim.unlink()
     if harm == "missing-with-the-manifest":
         (scene.directory / "backup/holdfast-manifest").unlink()
-    for command in (["check"], ["trial"], ["restore"], ["restore", "--output", "out.rdb"]):
-        assert victim.name.removesuffix(".age") in scene.run(*command, "backup", status=1)
+    for command in ("trial", "restore", "check"):
+        assert name in (said := scene.run(command, "backup", status=1))
+    assert "nothing can be restored" in said and "restorable with --allow-loss" in said, said
     assert not (scene.directory / "backup/holdfast-trial").exists()
-    node.call("LEDGER.DROP", "wallet")
-    assert "BROKEN in this source" in scene.run("restore", "backup", "--into", f"redis://{node.address}", status=1)
-    assert node.call("DBSIZE") == 0
 
-    victim.unlink(missing_ok=True)
     assert scene.backup(node)["volumes_uploaded"] == 1
     scene.run("check", "backup")
+
+
+def test_a_new_node_goes_on_without_lost_volumes_only_if_that_is_allowed(scene, node):
+    back_up_without_log(scene, node)
+    missing, damaged = stored(scene)[:2]
+    missing.unlink()
+    damage(damaged)
+    refused = Node(scene, "refused", ("--import", "backup")).launch()
+    assert refused.process.wait(WAIT_SECONDS_MAX) == 1
+    log = refused.log_path.read_text()
+    assert "add --allow-loss" in log and all(it.name in log for it in (missing, damaged)), log
+
+    copy = Node(scene, "copy", ("--import", "backup", "--allow-loss")).launch().wait_until_serving()
+    assert copy.call("LEDGER.BALANCE", "wallet", "ann") == "200.00"
+    scene.url = "second"
+    scene.backup(copy)
+    scene.run("trial", scene.url)
+    scene.run("restore", scene.url, "--output", "out.rdb")
+    scene.run("check", "out.rdb")
+
+
+def test_the_log_makes_a_lost_volume_again(scene, node):
+    back_up_without_log(scene, node)
+    before = stored(scene)
+    for _ in range(2):
+        pay(node)
+        scene.backup(node, "--keep", "1d", "--base-interval", "1ms")
+    for path in set(stored(scene)) - set(before):
+        path.unlink()
+    assert "allow-loss" not in scene.run("check", "backup", status=1)
+    assert "the log has made it again" in scene.run("restore", "backup", "--output", "out.rdb")
+    scene.run("check", "out.rdb")
+
+
+def test_a_volume_without_any_good_copy_fails_each_run_until_one_turns_up(scene, node):
+    scene.backup(node)
+    node.kill()
+    victim = stored(scene)[0]
+    copies = copies_of(node, victim)
+    good = copies[0].read_bytes()
+    for path in copies:
+        path.unlink()
+    damage(victim)
+    for _ in range(2):
+        assert "cannot be read, and the node has no intact copy" in scene.run("backup", "node", "--to", "backup", status=1)
+    copies[0].write_bytes(good)
+    report = scene.backup(node)
+    assert (report["volumes_uploaded"], report["volumes_verified"]) == (1, len(stored(scene)) - 1)
+    scene.run("check", "backup")
+
+
+def test_volumes_follow_the_recipients_and_a_trial_says_when(scene, node):
+    back_up_without_log(scene, node)
+    added, key = ("--recipient", scene.keygen("recovery.key")), ("--key-file", "recovery.key")
+    old = {path: path.read_bytes() for path in stored(scene)}
+    assert scene.backup(node, *added)["volumes_uploaded"] == len(old)
+    assert "cannot restore this state" in scene.run("trial", "backup", status=1)
+    node.call("INCR", "later")
+    node.insist("SAVE")
+    assert scene.backup(node, *added)["bases_uploaded"] == 1
+    assert scene.run("trial", "backup").count("can restore this state") == 2
+    scene.run("trial", "backup", *key)
+
+    path, content = old.copy().popitem()
+    path.write_bytes(content)
+    assert "cannot restore this state" in scene.run("trial", "backup", status=1)
+    assert scene.backup(node, *added)["volumes_uploaded"] == 1
+    assert scene.backup(node, "--drop-recipient", added[1])["volumes_uploaded"] == len(old)
+    assert "/volumes/" in scene.run("restore", "backup", "--allow-loss", *key, status=4)
+
+
+def test_a_volume_in_cold_storage_is_no_loss_and_is_uploaded_again(scene, node):
+    scene.url, gateway = scene.s3_url, scene.gateway
+    scene.backup(node)
+    name = min(node.directory.glob("volumes/*.vol")).name
+
+    def is_cold(request):
+        return name in request.path and not gateway.count("PUT", name)
+
+    gateway.fault = lambda request: (403, "InvalidObjectState") if is_cold(request) else None
+    assert name in scene.run("restore", scene.url, "--allow-loss", status=4, variables=gateway.variables)
+    assert scene.backup(node, variables=gateway.variables)["volumes_uploaded"] == 1
+    scene.run("trial", scene.url, variables=gateway.variables)
 
 
 def test_the_uploader_puts_the_nodes_volumes_back(scene, node):
@@ -128,8 +218,15 @@ def test_the_uploader_puts_the_nodes_volumes_back(scene, node):
     scene.run("check", node.name)
 
     node.launch().wait_until_serving()
-    follower = scene.follow(node, "--interval", "10ms")
-    damage(damaged[0])
+    # The node must not make it again from its log.
+    node.call("HOLDFAST", "HISTORY", "PURGE")
+    follower = scene.follow(node, "--interval", "10ms", "--keep", "2s")
+    damage(victim := stored(scene)[2])
+    scene.wait_for_line("follow-node.log", f"{victim.name} is damaged.*uploaded again")
+    # The uploader reads an unchanged file only once a day, so it needs the alarm that the audit causes.
+    for path in {it.stat().st_ino: it for it in damaged if it.exists()}.values():
+        damage(path, at=200)
+    scene.run("ledger", "audit", f"redis://{node.address}", "wallet", status=(0, 1))
     scene.wait_for_line("follow-node.log", f"{damaged[0].name} was missing or damaged, and is put back")
     assert "is intact (entries: 202," in scene.run("ledger", "audit", f"redis://{node.address}", "wallet")
     scene.stop(follower)
@@ -165,4 +262,77 @@ def test_a_first_base_that_lacks_a_volume_is_uploaded_but_never_passes_as_comple
             "backup", node.name, "--to", "backup", "--keep", "1ms", status=1
         )
     scene.run("check", "backup", status=1)
-    assert "keys written" in scene.run("restore", "backup", "--output", "out.rdb", status=1)
+    assert "keys written" in scene.run("restore", "backup", "--output", "out.rdb", "--allow-loss", status=1)
+
+
+INTO = ("restore", "backup", "--into", "URL")
+OUTPUT = ("--to", "rdb14", "--output", "out/out.rdb")
+# The exit status if one volume is intact, lost (missing or damaged), or under an old key. Files have no keys.
+ROUTES = {
+    ("restore", "backup", *OUTPUT): (0, 4, 4),
+    ("restore", "backup", *OUTPUT, "--dry-run"): (0, 4, 4),
+    ("restore", "backup", *OUTPUT, "--allow-loss"): (0, 1, 4),
+    INTO: (0, 1, 4),
+    (*INTO, "--allow-loss"): (0, 1, 4),
+    ("trial", "backup"): (0, 1, 4),
+    ("backup", "backup", "--to", "out/copy"): (0, 1, 4),
+    ("convert", "files/in.rdb", *OUTPUT): (0, 1, None),
+    ("repair", "files/in.rdb", "--output", "out/out.rdb"): (0, 1, None),
+    ("split", "files/in.rdb", "--parts", "1", "--to", "rdb14", "--output-prefix", "out/out"): (0, 1, None),
+}
+
+
+def kill_at(scene, words, path):
+    """Kills the doctor while it reads this file."""
+    path.unlink()
+    os.mkfifo(path)
+    process = scene.spawn(words, "killed.log")
+    writer = wait_for(lambda: os.open(path, os.O_WRONLY | os.O_NONBLOCK), "its read", tolerated=OSError)
+    process.kill()
+    process.wait()
+    os.close(writer)
+
+
+def test_every_route_brings_all_volumes_or_names_the_one_that_it_lacks(scene, node):
+    back_up_without_log(scene, node)
+    scene.keygen("old.key")
+    scene.run("backup", "node", "--to", "old", "--key-file", "old.key", "--keep", "1ms")
+    (scene.directory / "files").mkdir()
+    scene.run("restore", "backup", "--output", "files/in.rdb")
+    files = {it.name: it.read_bytes() for it in scene.directory.glob("files/volumes/*")}
+    name, out = sorted(files)[1], scene.directory / "out"
+    states = ("intact", "missing", "damaged", "under an old key", "interrupted")
+    for (route, (whole, lost, locked)), state in itertools.product(ROUTES.items(), states):
+        status = dict(zip(states, (whole, lost, lost, locked, whole), strict=True))[state]
+        if status is None:
+            continue
+        words = [it.replace("URL", f"redis://{node.address}") for it in route]
+        (victim,) = scene.directory.glob(f"{route[1].split('/')[0]}/volumes/{name}*")
+        good = victim.read_bytes()
+        shutil.rmtree(out, ignore_errors=True)
+        out.mkdir()
+        node.call("LEDGER.DROP", "wallet")
+        if state == "missing":
+            victim.unlink()
+        elif state == "damaged":
+            damage(victim)
+        elif state == "under an old key":
+            shutil.copy(scene.directory / "old/volumes" / victim.name, victim)
+        elif state == "interrupted":
+            kill_at(scene, words, victim)
+            assert not node.call("EXISTS", "wallet"), route
+            assert route[0] == "repair" or not any(out.glob("*.rdb")), route
+            (out / "out.rdb").unlink(missing_ok=True)
+            victim.unlink()
+            victim.write_bytes(good)
+
+        said = scene.run(*words, status=status)
+        victim.write_bytes(good)
+        assert (name in said) == (status != 0), (route, state, said)
+        assert state != "under an old key" or "add --allow-loss" not in said, (route, said)
+        goes_on = status == 0 or ("--allow-loss" in route and state != "under an old key")
+        assert node.call("EXISTS", "wallet") == ("--into" in route and goes_on), (route, state)
+        assert status != 4 or not any(out.glob("*.rdb")), (route, state)
+        if any(out.glob("*.rdb")):
+            wanted = {key: value for key, value in files.items() if key != name or status == 0}
+            assert {it.name: it.read_bytes() for it in out.glob("volumes/*")} == wanted, (route, state)

@@ -40,7 +40,7 @@ impl Shortfall {
         }
     }
 
-    /// Names the parts on standard error. The server recognizes them by their first words.
+    /// Names the parts on standard error.
     pub fn say(&self) {
         for part in &self.parts {
             note(&format!("NOT DONE: {part}"));

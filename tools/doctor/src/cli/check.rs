@@ -168,8 +168,8 @@ fn check_backup(
     arguments: &CheckArguments,
     interrupt: &Interrupt,
 ) -> Result<Shortfall, DoctorError> {
-    const ADVICE: &str = "Delete the damaged bases, chunks and volumes, and run `holdfast-doctor backup` again: it uploads them again \
-     if the node still has their data.\n";
+    const ADVICE: &str = "Delete the damaged bases and chunks, and run `holdfast-doctor backup` again: it uploads them again, \
+     and replaces damaged volumes, if the node still has their data.\n";
     const EARLIER_ADVICE: &str = "The damage is in another generation. An earlier one is never uploaded again, \
      and expires. To check only one, add /generations/NUMBER to the location.\n";
     let choice = Choice::at(
@@ -190,8 +190,8 @@ fn check_backup(
         backup::check::add_generation(other, &mut report, &mut usage, interrupt)?;
     }
     advice = advice.or(report.has(Severity::Damage).then_some(EARLIER_ADVICE));
-    if let Some(warning) = choice.warning {
-        note(&format!("WARNING: {warning}"));
+    if let Some(superseded) = choice.superseded {
+        note(&format!("WARNING: {}", superseded.warning));
         report.add(Finding {
             file: arguments.input.clone(),
             offset: 0,

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use holdfast_files::OnLoss;
 use serde::Serialize;
 
 use super::flags::{Shared as _, Takes};
@@ -19,6 +20,7 @@ use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
 use crate::base::stdio::{note, print};
 use crate::encode::format::Form;
+use crate::inputs::backup::generations::Superseded;
 use crate::inputs::timeline::wall_clock::{self, WallClock};
 use crate::inputs::timeline::{self, Timeline};
 use crate::ops::live::server::{Endpoint, Login};
@@ -54,7 +56,8 @@ stream's name or no flush has removed a selected key. It refuses the keys of a l
 
 Any key of a ledger selects all of it. --into restores it in one step, and voids the ids of its later
 calls, so that no resend pays again. Those calls are lost; --dry-run lists their ids. --output writes
-its volumes to the folder `volumes` beside an RDB file; any other output lacks them.
+its volumes to the folder `volumes` beside an RDB file; any other output lacks them. If a volume is lost,
+and the log cannot make it again, the ledger is restored only with --allow-loss.
 
 Examples:
   holdfast-doctor restore /var/lib/holdfast --to-time '10m ago' --pattern 'acct:*' --into redis://127.0.0.1:6379
@@ -120,6 +123,9 @@ pub(super) struct RestoreArguments {
     /// Restore even if the input is from another database, and the server is not new
     #[arg(long, requires = "into")]
     allow_other_database: bool,
+    /// Go on without the old entries of ledgers whose volumes are missing or damaged
+    #[arg(long)]
+    allow_loss: bool,
     /// Where to list the keys that need attention, as JSON lines. Without it, a long list goes to TMPDIR
     #[arg(long, takes = Takes::File, requires = "into")]
     keys_file: Option<PathBuf>,
@@ -137,13 +143,19 @@ pub(super) struct RestoreArguments {
     login: Login,
 }
 
-/// The JSON report.
+/// It rises if a field of [`Report`] changes its meaning, or if exit status 1 gets a cause that no field shows.
+const REPORT_VERSION: u32 = 1;
+
+/// The JSON report. The server reads it during a restore.
 #[derive(Serialize)]
 struct Report<'r> {
+    version: u32,
     #[serde(flatten)]
     state: &'r Restored,
     moment: Moment,
     warnings: &'r [String],
+    not_done: &'r [String],
+    superseded: Option<&'r Superseded>,
     #[serde(skip_serializing_if = "Option::is_none")]
     into: Option<&'r Tally>,
 }
@@ -192,17 +204,20 @@ pub(crate) fn run(
         false => state.not_done.extend(future),
     }
     state.name_foreign_slots(&arguments.selection);
-    if timeline.is_superseded() {
-        let what = "this is not the state of the database that has the location now";
-        state.not_done.push(what.to_owned());
-    }
     let report = Report {
+        version: REPORT_VERSION,
+        not_done: &state.not_done,
+        superseded: timeline.superseded(),
         state: &state.restored,
         moment,
         warnings: &state.warnings,
         into: tally.as_ref(),
     };
     report.print(arguments)?;
+    if timeline.superseded().is_some() {
+        let what = "this is not the state of the database that has the location now";
+        state.not_done.push(what.to_owned());
+    }
     let of_keys = tally.as_ref().map(Tally::shortfall).unwrap_or_default();
     Ok(state.restored.shortfall().with(state.not_done).and(of_keys))
 }
@@ -210,6 +225,13 @@ pub(crate) fn run(
 impl RestoreArguments {
     const fn undoes_flush(&self) -> bool {
         self.before_flush || self.skip_flush
+    }
+
+    const fn on_loss(&self) -> OnLoss {
+        match self.allow_loss {
+            true => OnLoss::Allow,
+            false => OnLoss::Refuse,
+        }
     }
 
     const fn on_surplus(&self) -> Option<OnSurplus> {
@@ -326,9 +348,19 @@ impl<'r> Run<'r> {
         let moment = Moment::of(&state, arguments.to_time)?;
         match &arguments.output {
             Some(path) if arguments.dry_run => {
-                output::dry_run(&mut state, selection, path, self.form)?;
+                output::dry_run(
+                    &mut state,
+                    selection,
+                    (path, self.form),
+                    arguments.on_loss(),
+                )?;
             }
-            Some(path) => output::write(&mut state, selection, path, self.form)?,
+            Some(path) => output::write(
+                &mut state,
+                selection,
+                (path, self.form),
+                arguments.on_loss(),
+            )?,
             None => state.verify(selection)?,
         }
         if arguments.output.is_some() && state.restored.keys == 0 {
@@ -382,6 +414,7 @@ impl<'r> Run<'r> {
             changes_database: !arguments.selection.databases.is_empty(),
             allows_eviction: arguments.allow_eviction,
             allows_other_database: arguments.allow_other_database,
+            on_loss: arguments.on_loss(),
             on_surplus: arguments.on_surplus(),
             is_newest_state: (self.until == Until::End || moment.is_newest)
                 && !arguments.undoes_flush(),

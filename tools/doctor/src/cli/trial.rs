@@ -18,7 +18,8 @@ use crate::base::stdio::print;
 use crate::encode::format::Form;
 use crate::inputs::backup::catalog::Catalog;
 use crate::inputs::backup::generations::{self, Choice};
-use crate::inputs::backup::manifest::{self, ROOT_NAME};
+use crate::inputs::backup::keys::{Coverage, Keys};
+use crate::inputs::backup::manifest::{self, Manifest, ROOT_NAME};
 use crate::inputs::backup::reader::Backup;
 use crate::inputs::backup::span::Span;
 use crate::inputs::backup::{store, trial};
@@ -28,7 +29,8 @@ use crate::ops::selection::Selection;
 
 const EXAMPLES: &str = "\
 Restores the newest state to a file in TMPDIR, as the server's --import does, reads it back and
-deletes it. It also reads the volumes of all ledgers. A success is recorded in the backup. Nodes that
+deletes it. It also reads the volumes of all ledgers, and fails if any recipient cannot decrypt all that it has read.
+A success is recorded in the backup. Nodes that
 run `backup --follow` then report its age as the metric holdfast_backup_trial_age_seconds.
 
 Examples:
@@ -93,6 +95,8 @@ pub(super) fn run(
         bound: arguments.bound,
     };
     let all = Selection::default();
+    // Only what the restore opens counts for the recipients.
+    store.keys().map(Keys::take_usage);
     let mut state = Target::new(&backup, &options, &all, interrupt).rebuild()?;
     output::write_trial(&mut state, &folder.path().join("trial.rdb"), options.form)?;
     print(&state.restored.to_text())?;
@@ -102,14 +106,17 @@ pub(super) fn run(
         print(&format!("{} is stale: {why}\n", shown_path(location)))?;
         return Ok(Outcome::Damaged.into());
     }
-    if choice.warning.is_some() {
+    if choice.superseded.is_some() {
         print(&format!(
             "{} is stale: the database that has taken it over has no backup yet\n",
             shown_path(location)
         ))?;
         return Ok(Outcome::Damaged.into());
     }
-    let shortfall = state.restored.shortfall();
+    let shortfall = state
+        .restored
+        .shortfall()
+        .with(uncovered_recipients(&*store)?);
     if shortfall.outcome() == Outcome::Good {
         trial::record(&*store, now_ms())?;
         print(&format!(
@@ -119,6 +126,27 @@ pub(super) fn run(
         ))?;
     }
     Ok(shortfall)
+}
+
+/// Says of each recipient whether it can decrypt what the trial has read, and returns the failures.
+fn uncovered_recipients(store: &dyn store::Store) -> Result<Vec<String>, DoctorError> {
+    let mut failures = Vec::new();
+    let Some(keys) = store.keys() else {
+        return Ok(failures);
+    };
+    for recipient in Manifest::read(store)?.0.unwrap_or_default().keys {
+        let name = format!("the recipient {}", recipient.escape_debug());
+        match keys.coverage_of(&recipient) {
+            Coverage::Whole => print(&format!("{name} can restore this state\n"))?,
+            Coverage::Unknown => print(&format!(
+                "{name} is not checked, because objects of an earlier release do not name their recipients\n"
+            ))?,
+            Coverage::Partial => failures.push(format!(
+                "{name} cannot restore this state; that takes a new base, and an uploader that has encrypted all volumes again"
+            )),
+        }
+    }
+    Ok(failures)
 }
 
 fn has_backup(location: &Path, access: &store::Access) -> Result<Outcome, DoctorError> {

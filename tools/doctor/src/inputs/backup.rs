@@ -5,7 +5,7 @@
 //! | `store` | named objects in a directory or a bucket |
 //! | `manifest`, `chunk`, `base_object`, `volume_object` | the kinds of object |
 //! | `generations` | the backups that share a location after takeovers |
-//! | `keys` | the keys of an encrypted backup |
+//! | `keys`, `label` | the keys of an encrypted backup |
 //! | `trailer` | the checksum that ends a chunk or a base |
 //! | `catalog` | lists a backup, and finds what it can restore and what it lacks |
 //! | `reader` | a backup as a `Timeline` |
@@ -21,6 +21,7 @@ pub(crate) mod chunk;
 pub(crate) mod error;
 pub(crate) mod generations;
 pub(crate) mod keys;
+mod label;
 pub(crate) mod manifest;
 pub(crate) mod reader;
 pub(crate) mod span;

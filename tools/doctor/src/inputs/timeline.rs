@@ -22,11 +22,14 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use holdfast_engine::batch::BatchId;
+use holdfast_ledger::volume::VolumeName;
 use holdfast_metadata::SnapshotPosition;
 use holdfast_wal::Entry;
 use tempfile::TempPath;
 
+use super::backup::base_object;
 use super::backup::generations::Choice;
+use super::backup::generations::Superseded;
 use super::backup::is_backup;
 use super::backup::reader::Backup;
 use super::backup::store::Access;
@@ -51,7 +54,7 @@ pub(crate) fn open(
         choice.note_others();
         let mut backup = Backup::open(choice.store)?;
         backup.generation = choice.earlier;
-        backup.is_superseded = choice.warning.is_some();
+        backup.superseded = choice.superseded;
         Backup::refuse_additions(location, archive, snapshots)?;
         return Ok(Box::new(backup));
     }
@@ -68,9 +71,9 @@ pub(crate) trait Timeline {
         None
     }
 
-    /// Whether it is a backup whose location belongs to another database, which has no backup yet.
-    fn is_superseded(&self) -> bool {
-        false
+    /// Set for a backup whose location belongs to another database, which has no backup yet.
+    fn superseded(&self) -> Option<&Superseded> {
+        None
     }
 
     /// Whether it is the directory of a stopped node, whose cluster may have gone on without it.
@@ -114,6 +117,16 @@ pub(crate) trait Timeline {
     ) -> Result<Option<SnapshotPosition>, DoctorError> {
         let fetched = self.fetch(base, interrupt)?;
         Ok(fetched.and_then(|fetched| position_in(&fetched.file)))
+    }
+
+    /// The volumes that a base names. `None` if the base is gone or its header is damaged.
+    fn named_volumes(
+        &self,
+        base: &Base,
+        interrupt: &Interrupt,
+    ) -> Result<Option<Vec<VolumeName>>, DoctorError> {
+        let fetched = self.fetch(base, interrupt)?;
+        Ok(fetched.and_then(|it| base_object::volumes_of(&it).ok()))
     }
 
     /// The last valid batch in a base, from its header.

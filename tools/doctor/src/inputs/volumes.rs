@@ -1,6 +1,6 @@
 //! The volumes of ledgers: the files that hold their old entries, beside a snapshot or in a backup.
 //!
-//! Every read verifies the whole file, so no damaged volume is ever passed on.
+//! Every route takes them from [`Volumes::copy`], which verifies each whole file, so no damaged volume is ever passed on.
 //!
 //! | file | job |
 //! |---|---|
@@ -12,6 +12,7 @@ pub(crate) mod check;
 mod naming;
 mod scratch;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{DirBuilder, Permissions};
 use std::io::{self, ErrorKind, Write};
@@ -19,7 +20,7 @@ use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use holdfast_ledger::volume::VolumeName;
+use holdfast_ledger::volume::{Volume, VolumeName};
 use holdfast_metadata::Folder;
 
 pub(crate) use self::naming::{listed_by_keys, named_by_snapshot};
@@ -48,6 +49,18 @@ impl fmt::Debug for Volumes {
     }
 }
 
+/// A volume that a ledger lists.
+pub(crate) struct LedgerVolume {
+    pub(crate) ledger: Vec<u8>,
+    pub(crate) volume: Volume,
+}
+
+/// The volumes without an intact copy, each with its error.
+pub(crate) type Lost = BTreeMap<VolumeName, BackupError>;
+
+/// Gives a verified file to its destination.
+pub(crate) type Put<'p, E> = &'p mut dyn FnMut(VolumeName, &[u8]) -> Result<(), E>;
+
 /// What becomes of the volumes that an output lists.
 #[derive(Clone, Debug)]
 pub(crate) enum Delivery {
@@ -74,6 +87,27 @@ impl Delivery {
             Self::Impossible => Self::Impossible,
         }
     }
+
+    /// Whether an earlier run has delivered this volume.
+    pub(crate) fn has(&self, name: VolumeName) -> bool {
+        matches!(self, Self::Into(folder) if folder.read(name).is_ok())
+    }
+
+    pub(crate) fn put(&self, name: VolumeName, file: &[u8]) -> Result<(), DoctorError> {
+        match self {
+            Self::Into(folder) => write(folder, name, file),
+            Self::Verify | Self::Impossible => Ok(()),
+        }
+    }
+
+    /// Tells the user where the volumes have gone.
+    pub(crate) fn note_folder(&self) {
+        if matches!(self, Self::Into(_)) {
+            note(
+                "note: the old entries of ledgers are in the folder `volumes`; keep it beside the output",
+            );
+        }
+    }
 }
 
 impl Volumes {
@@ -85,7 +119,36 @@ impl Volumes {
         }
     }
 
-    /// The first intact copy of a volume. Without one, the error is that of the first copy that exists.
+    pub(crate) fn of_backup(store: Arc<dyn Store>) -> Self {
+        Self {
+            backup: Some(store),
+            ..Self::default()
+        }
+    }
+
+    /// Copies volumes to any destination, and returns those that are lost.
+    ///
+    /// # Errors
+    /// `put` fails, or a copy cannot be read that may be intact, as after a timeout or without its key.
+    pub(crate) fn copy<E: From<BackupError>>(
+        &self,
+        names: impl IntoIterator<Item = VolumeName>,
+        interrupt: &Interrupt,
+        put: Put<'_, E>,
+    ) -> Result<Lost, E> {
+        let mut lost = Lost::new();
+        for name in names {
+            interrupt.check().map_err(BackupError::from)?;
+            match self.read(name) {
+                Ok(file) => put(name, &file)?,
+                Err(error) if error.is_loss() => drop(lost.insert(name, error)),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(lost)
+    }
+
+    /// The first intact copy of a volume. The error is a loss only if every copy is missing or damaged.
     pub(crate) fn read(&self, name: VolumeName) -> Result<Vec<u8>, BackupError> {
         let made = self.made.folder();
         let made = made.iter().filter(|it| it.path_of(name).exists());
@@ -105,7 +168,7 @@ impl Volumes {
         let path = volume_object::name_of(name).into();
         Err(errors
             .into_iter()
-            .min_by_key(is_missing)
+            .min_by_key(|it| (it.is_loss(), is_missing(it)))
             .unwrap_or(BackupError::Missing { path }))
     }
 
@@ -135,28 +198,17 @@ impl Volumes {
         delivery: &Delivery,
         interrupt: &Interrupt,
     ) -> Result<u64, DoctorError> {
-        let mut lost_count = 0;
-        for &name in names {
-            interrupt.check()?;
-            if matches!(delivery, Delivery::Into(folder) if folder.read(name).is_ok()) {
-                continue;
-            }
-            match (self.read(name), delivery) {
-                (Ok(bytes), Delivery::Into(folder)) => write(folder, name, &bytes)?,
-                (Ok(_), _) => {}
-                (Err(error), _) if error.is_loss() => {
-                    note(&format!("holdfast-doctor: {error}"));
-                    lost_count += 1;
-                }
-                (Err(error), _) => return Err(error.into()),
-            }
+        let needed = names.iter().copied().filter(|it| !delivery.has(*it));
+        let lost = self.copy(needed, interrupt, &mut |name, file| {
+            delivery.put(name, file)
+        })?;
+        for error in lost.values() {
+            note(&format!("holdfast-doctor: {error}"));
         }
-        if matches!(delivery, Delivery::Into(_)) && !names.is_empty() {
-            note(
-                "note: the old entries of ledgers are in the folder `volumes`; keep it beside the output",
-            );
+        if !names.is_empty() {
+            delivery.note_folder();
         }
-        Ok(lost_count)
+        Ok(lost.len() as u64)
     }
 }
 
@@ -170,8 +222,8 @@ pub(crate) fn read(folder: &Folder, name: VolumeName) -> Result<Vec<u8>, BackupE
     let path = folder.path_of(name);
     folder.read(name).map_err(|error| match error.kind() {
         ErrorKind::NotFound => BackupError::Missing { path },
-        ErrorKind::PermissionDenied => BackupError::io("read", &path)(error),
-        _ => BackupError::of_stream(path, error),
+        _ if holdfast_wal::is_damage(&error) => BackupError::of_stream(path, error),
+        _ => BackupError::io("read", &path)(error),
     })
 }
 

@@ -13,7 +13,8 @@
 //! | `recipients` | refuses keys that do not fit the backup |
 //! | `copier` | uploads new entries, and the base after a gap |
 //! | `plan`, `upkeep` | choose and run further bases, merges and retention |
-//! | `volumes` | uploads and deletes the volumes of ledgers, and mends the node's own |
+//! | `volumes` | uploads and deletes the volumes of ledgers |
+//! | `mending`, `sweep` | replace the bad volumes of the node and of the backup; read the backup's back in turn |
 //! | `node` | finds the local node's directory, and compares a backup with it |
 //! | `first_import` | keeps a backup from beginning during the node's import |
 //! | `takeover`, `predecessor` | give the location to a recovered database; expire the earlier backup |
@@ -26,6 +27,7 @@ mod agreement;
 mod copier;
 mod destination;
 mod first_import;
+mod mending;
 pub(crate) mod node;
 mod opening;
 mod plan;
@@ -35,6 +37,7 @@ pub(super) mod recipients;
 mod report;
 mod sibling;
 mod status;
+mod sweep;
 mod takeover;
 mod upkeep;
 mod volumes;

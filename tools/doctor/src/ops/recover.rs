@@ -197,6 +197,10 @@ impl ShardPlan<'_> {
                 file.add_state(&mut state, &|_, key| {
                     source.slots.contains(&hash_slot(key.name()))
                 })?;
+                let lost = state.restored.lost_volumes.iter();
+                report
+                    .warnings
+                    .extend(lost.map(|it| format!("the output lacks {it}")));
                 if position == 0 {
                     let notes = state.restored.notes.iter();
                     report

@@ -12,6 +12,7 @@
 //! | `flush` | finds the FLUSHALL or FLUSHDB to undo |
 //! | `skip_flush` | replays the effects after a flush on the values from before it |
 //! | `into`, `output` | send keys to a running server; write them to a file |
+//! | `supply` | gives them the volumes of ledgers, and makes a lost one again from the log |
 //! | `moment` | the chosen moment, with the changes on both sides of it |
 //! | `timestamp` | parses `--to-time` |
 //! | `report` | what was restored, and what is missing |
@@ -30,6 +31,7 @@ mod report;
 mod scope;
 pub(crate) mod skip_flush;
 mod state;
+mod supply;
 mod target;
 mod timestamp;
 
@@ -37,6 +39,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::hashing::hash_slot;
+use holdfast_files::OnLoss;
 
 use self::replay::Tail;
 use super::selection::Selection;
@@ -108,7 +111,7 @@ pub fn restore(
     let all = Selection::default();
     let mut rebuilt = Target::new(origin, options, &all, interrupt).rebuild()?;
     match &options.output {
-        Some(path) => output::write(&mut rebuilt, &all, path, options.form)?,
+        Some(path) => output::write(&mut rebuilt, &all, (path, options.form), OnLoss::Allow)?,
         None => rebuilt.verify(&all)?,
     }
     Ok(rebuilt.restored)

@@ -1,9 +1,12 @@
 //! Verifies every object of a backup, and finds what the intact ones can restore.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+
+use holdfast_ledger::volume::VolumeName;
+use holdfast_wal::archive::Base;
 
 use super::catalog::{Catalog, Lack};
 use super::error::BackupError;
@@ -27,6 +30,9 @@ const MISSING: &str = "that the object is missing";
 /// The damage of each object that was read, by name; `None` if it is intact.
 type Verdicts = HashMap<String, Option<String>>;
 
+/// The volumes that each base names.
+type Named = BTreeMap<Base, Vec<VolumeName>>;
+
 /// Returns the findings, the ranges that can be restored, and the keys that the objects need.
 pub(crate) fn check(
     backup: &Backup,
@@ -40,11 +46,10 @@ pub(crate) fn check(
         let catalog = Catalog::load(&*backup.store)?;
         if verify_all(backup, &catalog, &mut verdicts, interrupt)? {
             let usage = take_usage().unwrap_or_default();
-            let lacks = lacks(backup, &catalog)?;
-            let (report, mut ranges) = report(backup, catalog, &lacks, &verdicts);
-            for range in &mut ranges {
-                range.convert_to_wall_time(WallClock::of(backup, interrupt)?);
-            }
+            let named = named_volumes(backup, &catalog)?;
+            let (mut report, mut intact) = report(backup, catalog, &named, &verdicts);
+            let clock = WallClock::of(backup, interrupt)?;
+            let ranges = restorable(&mut intact, &named, clock, &mut report);
             return Ok((report, ranges, usage));
         }
     }
@@ -134,33 +139,36 @@ fn verify_all(
     Ok(is_complete)
 }
 
-/// What the listing lacks. It also asks the bases for their volumes, because the manifest may be older, or lost.
-fn lacks(backup: &Backup, catalog: &Catalog) -> Result<Vec<Lack>, BackupError> {
-    let mut lacks = catalog.lacks();
+fn named_volumes(backup: &Backup, catalog: &Catalog) -> Result<Named, BackupError> {
+    let mut named = Named::new();
     for &base in catalog.bases.keys() {
-        let names = match base_object::volumes(&*backup.store, base) {
+        match base_object::volumes(&*backup.store, base) {
             // It has just expired, or has a finding of its own.
-            Err(error) if error.is_loss() => continue,
-            names => names?,
-        };
-        for name in names
-            .into_iter()
-            .filter(|it| !catalog.volumes.contains_key(it))
-        {
-            if !lacks.contains(&Lack::Volume(name)) {
-                lacks.push(Lack::Volume(name));
-            }
+            Err(error) if error.is_loss() => {}
+            names => drop(named.insert(base, names?)),
         }
     }
-    Ok(lacks)
+    Ok(named)
 }
 
+/// What the listing lacks. The bases count too, because the manifest may be older, or lost.
+fn lacks(catalog: &Catalog, named: &Named) -> Vec<Lack> {
+    let mut lacks = catalog.lacks();
+    for &name in named.values().flatten() {
+        if !catalog.volumes.contains_key(&name) && !lacks.contains(&Lack::Volume(name)) {
+            lacks.push(Lack::Volume(name));
+        }
+    }
+    lacks
+}
+
+/// Returns the findings, and the intact objects.
 fn report(
     backup: &Backup,
     mut catalog: Catalog,
-    lacks: &[Lack],
+    named: &Named,
     verdicts: &Verdicts,
-) -> (Report, Vec<Range>) {
+) -> (Report, Catalog) {
     let store = &*backup.store;
     let (bases, chunks) = (catalog.bases.len(), catalog.chunks.len());
     let volumes = match catalog.volumes.len() {
@@ -196,7 +204,7 @@ fn report(
             add(store.path_of(name), INTACT, found);
         }
     }
-    for lack in lacks {
+    for lack in lacks(&catalog, named) {
         add(store.location().to_path_buf(), &lack.to_string(), MISSING);
     }
     let mut is_intact = |name: String| {
@@ -209,8 +217,7 @@ fn report(
     (catalog.bases).retain(|base, _| is_intact(base_object::name_of(*base)));
     catalog.chunks.retain(|chunk, _| is_intact(chunk.name()));
     (catalog.volumes).retain(|name, _| is_intact(volume_object::name_of(*name)));
-    let ranges = catalog.ranges();
-    if ranges.is_empty() {
+    if catalog.ranges().is_empty() {
         let expected = "a base snapshot, or the log from entry 1";
         add(
             store.location().to_path_buf(),
@@ -218,5 +225,31 @@ fn report(
             "nothing to restore",
         );
     }
-    (report, ranges)
+    (report, catalog)
+}
+
+/// The ranges that can be restored whole. A base that lacks a volume begins none, but the log from an earlier one makes
+/// that volume again. The report gets the ranges that need `--allow-loss`.
+fn restorable(
+    intact: &mut Catalog,
+    named: &Named,
+    clock: &WallClock,
+    report: &mut Report,
+) -> Vec<Range> {
+    let ranges_of = |catalog: &Catalog| {
+        let mut ranges = catalog.ranges();
+        for range in &mut ranges {
+            range.convert_to_wall_time(clock);
+        }
+        ranges
+    };
+    let (all, Catalog { bases, volumes, .. }) = (ranges_of(intact), &mut *intact);
+    let has_all = |names: &Vec<VolumeName>| names.iter().all(|it| volumes.contains_key(it));
+    bases.retain(|base, _| named.get(base).is_none_or(has_all));
+    let whole = ranges_of(intact);
+    for range in all.iter().filter(|it| !whole.contains(it)) {
+        let found = format!("restorable with --allow-loss, which leaves out lost volumes: {range}");
+        report.add(Finding::damage(&report.input, 0, "", found).rated(Severity::Note));
+    }
+    whole
 }

@@ -115,7 +115,15 @@ pub(crate) struct Choice {
     pub(crate) earlier: Option<PathBuf>,
     pub(crate) others: Vec<Generation>,
     /// Set if the newest state was asked for, and the newest generation cannot give it.
-    pub(crate) warning: Option<String>,
+    pub(crate) superseded: Option<Superseded>,
+}
+
+/// Another database has taken a location over, and has no backup there yet.
+#[derive(serde::Serialize)]
+pub(crate) struct Superseded {
+    /// The id of that database.
+    owner: String,
+    pub(crate) warning: String,
 }
 
 impl Choice {
@@ -164,21 +172,21 @@ impl Choice {
             return Ok(Self::only(open(&top, newest, access)?));
         };
         let chosen = all.remove(position);
-        // The server recognizes this warning by its first words, and looks for its own id in it.
         let owner = manifest::log_id(&*open(&top, newest, access)?)?.unwrap_or_default();
-        let warning = (time_ms.is_none() && chosen.number != newest).then(|| {
-            format!(
+        let superseded = (time_ms.is_none() && chosen.number != newest).then(|| {
+            let warning = format!(
                 "another database has taken this location over, but has not finished its first upload; \
                  this is the backup of the one before, without any write of the other ({chosen}); \
                  the other has the id {}",
                 owner.escape_debug()
-            )
+            );
+            Superseded { owner, warning }
         });
         Ok(Self {
             store: chosen.store,
             earlier: (time_ms.is_some() && chosen.number != newest).then_some(chosen.path),
             others: all,
-            warning,
+            superseded,
         })
     }
 
@@ -192,7 +200,7 @@ impl Choice {
                 "that time is in {path}; name that path to use --to-index, because each generation has its own indexes"
             ));
         }
-        if let Some(warning) = &self.warning {
+        if let Some(Superseded { warning, .. }) = &self.superseded {
             note(&format!("WARNING: {warning}"));
         }
     }
@@ -202,7 +210,7 @@ impl Choice {
             store,
             earlier: None,
             others: Vec::new(),
-            warning: None,
+            superseded: None,
         }
     }
 }

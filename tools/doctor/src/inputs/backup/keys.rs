@@ -22,6 +22,8 @@ use holdfast_net::without_byte_order_marks;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
+use super::label::{Label, LabelReader};
+use super::store::Recipients;
 use crate::base::error::DoctorError;
 use crate::base::report::shown_path;
 use crate::base::stdio::note;
@@ -37,11 +39,14 @@ pub(crate) struct Keys {
     path: PathBuf,
     identities: Mutex<Identities>,
     recipients: Vec<Recipient>,
+    label: Label,
 }
 
 struct Identities {
     /// In the order of the file, each with the count of objects that it has opened.
     counted: Vec<(Identity, u64)>,
+    /// The labels of those objects.
+    labels: BTreeSet<Option<Label>>,
     /// Of the file, when it was last read.
     stamp: Option<Stamp>,
 }
@@ -56,6 +61,14 @@ pub(crate) struct KeyUsage {
     pub(crate) objects: u64,
 }
 
+/// Whether a recipient can decrypt all of some objects.
+pub(crate) enum Coverage {
+    Whole,
+    Partial,
+    /// Some do not name their recipients.
+    Unknown,
+}
+
 impl Keys {
     /// Reads an identity file. Its first identity and `others` become the recipients.
     pub(super) fn load(path: &Path, others: &[String]) -> Result<Self, DoctorError> {
@@ -68,39 +81,76 @@ impl Keys {
         let counted = identities.into_iter().map(|it| (it, 0)).collect();
         Ok(Self {
             path: path.to_owned(),
-            identities: Mutex::new(Identities { counted, stamp }),
+            identities: Mutex::new(Identities {
+                counted,
+                labels: BTreeSet::new(),
+                stamp,
+            }),
+            label: Label(recipients.iter().map(fingerprint).collect()),
             recipients,
         })
     }
 
     /// The fingerprints of the recipients, for the manifest.
     pub(crate) fn fingerprints(&self) -> BTreeSet<String> {
-        self.recipients.iter().map(fingerprint).collect()
+        self.label.0.clone()
     }
 
     pub(super) fn encrypt<W: Write>(&self, output: W) -> io::Result<StreamWriter<W>> {
         let recipients = self.recipients.iter().map(|it| it as &dyn age::Recipient);
+        let recipients = recipients.chain([&self.label as &dyn age::Recipient]);
         let encryptor = Encryptor::with_recipients(recipients).map_err(io::Error::other)?;
         encryptor.wrap_output(output)
     }
 
-    pub(super) fn decrypt<R: BufRead>(&self, input: R) -> Result<StreamReader<R>, DecryptError> {
+    pub(super) fn decrypt<R: BufRead>(
+        &self,
+        input: R,
+    ) -> Result<(StreamReader<R>, Recipients), DecryptError> {
         let decryptor = Decryptor::new_buffered(input)?;
         let (mut known, mut last_tried) = (self.identities(), None);
         let identities = known.counted.iter_mut().map(|(identity, count)| {
             last_tried = Some(count);
             &*identity as &dyn age::Identity
         });
-        let reader = decryptor.decrypt(identities)?;
+        let label = LabelReader::default();
+        let reader =
+            decryptor.decrypt(std::iter::once(&label as &dyn age::Identity).chain(identities))?;
         if let Some(count) = last_tried {
             *count += 1;
         }
-        Ok(reader)
+        let label = label.0.into_inner();
+        let recipients = match label.as_ref() == Some(&self.label) {
+            true => Recipients::Current,
+            false => Recipients::Other,
+        };
+        known.labels.insert(label);
+        Ok((reader, recipients))
+    }
+
+    /// Judges a recipient by the objects that were opened since [`Self::take_usage`].
+    pub(crate) fn coverage_of(&self, recipient: &str) -> Coverage {
+        let known = self.identities();
+        // This file has opened them all, if need be with a key that is being retired.
+        if known
+            .counted
+            .iter()
+            .any(|it| fingerprint(&it.0.to_public()) == recipient)
+        {
+            return Coverage::Whole;
+        }
+        let mut labels = known.labels.iter().flatten();
+        match labels.all(|it| it.0.contains(recipient)) {
+            false => Coverage::Partial,
+            true if known.labels.contains(&None) => Coverage::Unknown,
+            true => Coverage::Whole,
+        }
     }
 
     /// What each identity has opened since the last call.
     pub(crate) fn take_usage(&self) -> Vec<KeyUsage> {
         let mut known = self.identities();
+        known.labels.clear();
         let usage = known.counted.iter_mut().map(|(identity, count)| KeyUsage {
             public_key: identity.to_public().to_string(),
             objects: std::mem::take(count),

@@ -238,6 +238,33 @@ pub(crate) struct Manifest {
     /// The volumes that the bases name, each with the index of the newest that does.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     volumes: BTreeMap<String, u64>,
+    #[serde(default, skip_serializing_if = "Sweep::is_unused")]
+    pub(crate) sweep: Sweep,
+}
+
+/// How far the uploaders have got in reading the volumes back.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Sweep {
+    /// The volume that was read last.
+    pub(crate) last: String,
+    /// When the next one is due, in Unix milliseconds.
+    pub(crate) due_ms: u64,
+    /// Those that could be neither read nor replaced.
+    unreadable: BTreeSet<String>,
+}
+
+impl Sweep {
+    fn is_unused(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(crate) fn unreadable(&self) -> impl Iterator<Item = VolumeName> {
+        self.unreadable.iter().filter_map(|name| name.parse().ok())
+    }
+
+    pub(crate) fn set_unreadable(&mut self, names: &[VolumeName]) {
+        self.unreadable = names.iter().map(VolumeName::to_string).collect();
+    }
 }
 
 /// A log position with enough information to detect a diverged log.
@@ -326,6 +353,8 @@ impl Manifest {
         self.bases.sort_unstable();
         self.bases.dedup();
         self.volumes.retain(|_, index| *index >= floor);
+        let unreadable = &mut self.sweep.unreadable;
+        unreadable.retain(|name| self.volumes.contains_key(name));
         let runs = self.entries.iter().copied().chain(entries);
         let kept = runs.filter(|run| run.1 > floor);
         self.entries = joined(kept.map(|(first, last)| (first.max(floor + 1), last)));

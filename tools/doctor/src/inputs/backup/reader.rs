@@ -9,6 +9,7 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use holdfast_ledger::volume::VolumeName;
 use holdfast_metadata::SnapshotPosition;
 use holdfast_wal::archive;
 
@@ -16,6 +17,7 @@ use super::base_object;
 use super::catalog::{Catalog, Lack};
 use super::chunk::{Chunk, ChunkReader};
 use super::error::BackupError;
+use super::generations::Superseded;
 use super::manifest::{self, ROOT_NAME};
 use super::store::Store;
 use crate::base::error::DoctorError;
@@ -32,8 +34,8 @@ pub(crate) struct Backup {
     pub(super) root_damage: Option<BackupError>,
     /// See `Timeline::generation`.
     pub(crate) generation: Option<PathBuf>,
-    /// See `Timeline::is_superseded`.
-    pub(crate) is_superseded: bool,
+    /// See `Timeline::superseded`.
+    pub(crate) superseded: Option<Superseded>,
     catalog: RefCell<Catalog>,
     /// Damage found in bases so far.
     notes: RefCell<Vec<String>>,
@@ -86,7 +88,7 @@ impl Backup {
             log_id,
             root_damage,
             generation: None,
-            is_superseded: false,
+            superseded: None,
             catalog: RefCell::new(catalog),
             notes: RefCell::default(),
             wall_clock: wall_clock::Cache::new(),
@@ -129,8 +131,8 @@ impl Timeline for Backup {
         self.generation.as_deref()
     }
 
-    fn is_superseded(&self) -> bool {
-        self.is_superseded
+    fn superseded(&self) -> Option<&Superseded> {
+        self.superseded.as_ref()
     }
 
     fn log_id(&self) -> String {
@@ -160,10 +162,7 @@ impl Timeline for Backup {
     }
 
     fn volumes(&self) -> Result<Volumes, DoctorError> {
-        Ok(Volumes {
-            backup: Some(Arc::clone(&self.store)),
-            ..Volumes::default()
-        })
+        Ok(Volumes::of_backup(Arc::clone(&self.store)))
     }
 
     fn entries(&self, first: u64) -> Result<Box<dyn Entries + '_>, DoctorError> {
@@ -187,6 +186,14 @@ impl Timeline for Backup {
     ) -> Result<Option<SnapshotPosition>, DoctorError> {
         let position = base_object::position(&*self.store, stored(base));
         Ok(self.if_usable(position)?.flatten())
+    }
+
+    fn named_volumes(
+        &self,
+        base: &Base,
+        _: &Interrupt,
+    ) -> Result<Option<Vec<VolumeName>>, DoctorError> {
+        self.if_usable(base_object::volumes(&*self.store, stored(base)))
     }
 
     fn seems_complete(

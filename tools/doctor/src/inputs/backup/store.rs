@@ -48,6 +48,15 @@ pub(crate) struct Listed {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Version(Vec<u8>);
 
+/// To whom an object is encrypted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Recipients {
+    /// To exactly those of new objects.
+    Current,
+    /// To others, or it does not say.
+    Other,
+}
+
 /// Where a backup is kept. Names are relative to its root, such as `log/...`.
 pub(crate) trait Store: Send + Sync {
     /// The root, as the user gave it.
@@ -71,6 +80,14 @@ pub(crate) trait Store: Send + Sync {
 
     /// Streams an object. The reader's errors are for `BackupError::of_stream`.
     fn open(&self, name: &str) -> Result<Box<dyn Read + '_>, BackupError>;
+
+    /// Like `open`, and tells whether the object follows the keys.
+    fn open_with_recipients(
+        &self,
+        name: &str,
+    ) -> Result<(Box<dyn Read + '_>, Recipients), BackupError> {
+        Ok((self.open(name)?, Recipients::Current))
+    }
 
     /// Writes or replaces an object of about `bytes` bytes, in bounded memory. If `content` fails,
     /// nothing is written.

@@ -7,7 +7,7 @@ use holdfast_ledger::volume::VolumeName;
 use holdfast_metadata::Folder;
 
 use super::error::BackupError;
-use super::store::Store;
+use super::store::{Recipients, Store};
 
 pub(super) const FOLDER: &str = Folder::NAME;
 const SUFFIX: &str = ".vol";
@@ -33,9 +33,19 @@ pub(crate) fn list(store: &dyn Store) -> Result<BTreeMap<VolumeName, u64>, Backu
 
 /// Downloads and verifies a volume.
 pub(crate) fn download(store: &dyn Store, volume: VolumeName) -> Result<Vec<u8>, BackupError> {
+    Ok(download_with_recipients(store, volume)?.0)
+}
+
+/// Like [`download`], and tells whether the object follows the backup's keys.
+pub(crate) fn download_with_recipients(
+    store: &dyn Store,
+    volume: VolumeName,
+) -> Result<(Vec<u8>, Recipients), BackupError> {
     let (name, mut bytes) = (name_of(volume), Vec::new());
-    let read = store.open(&name)?.read_to_end(&mut bytes);
-    let verified = read.and_then(|_| volume.verify(&bytes));
+    let (mut object, recipients) = store.open_with_recipients(&name)?;
+    let verified = object
+        .read_to_end(&mut bytes)
+        .and_then(|_| volume.verify(&bytes));
     verified.map_err(|error| BackupError::of_stream(store.path_of(&name), error))?;
-    Ok(bytes)
+    Ok((bytes, recipients))
 }

@@ -22,12 +22,13 @@ use holdfast_wal::archive::Base;
 
 use super::volumes::Copied;
 use super::{BackupOptions, BackupReport, addresses, agreement, recipients, takeover};
+use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::backup::catalog::Catalog;
 use crate::inputs::backup::chunk::{Chunk, ChunkWriter};
 use crate::inputs::backup::error::BackupError;
-use crate::inputs::backup::manifest::{self, MANIFEST_NAME, Manifest, ROOT_NAME, Tip};
+use crate::inputs::backup::manifest::{self, MANIFEST_NAME, Manifest, ROOT_NAME, Sweep, Tip};
 use crate::inputs::backup::store::{Store, is_s3};
 use crate::inputs::backup::{base_object, volume_object};
 use crate::inputs::timeline::{BaseFile, Timeline};
@@ -112,8 +113,12 @@ impl<'o> Destination<'o> {
             return Err(takeover::taken_over(&**store));
         }
         destination.apply_options();
-        let keys = &mut destination.manifest.keys;
-        *keys = recipients::update(&**store, keys, &options.dropped_recipients)?;
+        let Manifest { keys, sweep, .. } = &mut destination.manifest;
+        let own = recipients::update(&**store, keys, &options.dropped_recipients)?;
+        if *keys != own {
+            // All volumes are due, so that they follow these keys.
+            (*keys, sweep.due_ms) = (own, 0);
+        }
         destination.recover_volumes()?;
         destination.expect_listed();
         destination.recover_tip()?;
@@ -372,7 +377,22 @@ impl<'o> Destination<'o> {
     /// Records and reports copied volumes.
     pub(super) fn add_volumes(&mut self, copied: Copied, report: &mut BackupReport) {
         report.count_volumes(&copied);
+        if self.catalog.volumes.is_empty() && !copied.stored.is_empty() {
+            // Their upload has just read them back.
+            self.manifest.sweep.due_ms = now_ms().unsigned_abs();
+        }
         self.catalog.volumes.extend(copied.stored);
+    }
+
+    /// Records how far the volumes have been read back. What that has found is stored at once.
+    pub(super) fn record_sweep(&mut self, sweep: Sweep) -> Result<(), BackupError> {
+        let has_news = sweep.unreadable().ne(self.manifest.sweep.unreadable());
+        self.manifest.sweep = sweep;
+        self.expect_listed();
+        match has_news {
+            true => self.write_manifest(),
+            false => Ok(()),
+        }
     }
 
     fn expect_listed(&mut self) {

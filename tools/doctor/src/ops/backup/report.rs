@@ -18,7 +18,7 @@ use crate::inputs::backup::catalog::Catalog;
 use crate::inputs::backup::chunk::Chunk;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::store::Store;
-use crate::inputs::backup::trial;
+use crate::inputs::backup::{trial, volume_object};
 use crate::inputs::timeline::ranges::Restorable;
 use crate::inputs::timeline::wall_clock::WallClock;
 use crate::inputs::timeline::{Timeline, overwritten_text};
@@ -31,6 +31,10 @@ pub(crate) struct BackupReport {
     pub(super) chunks_uploaded: u64,
     entries_uploaded: u64,
     volumes_uploaded: u64,
+    /// The volumes that were in the backup already, and have been read back intact.
+    volumes_verified: u64,
+    /// Those that could not be read, and that the node's have replaced.
+    volumes_replaced: u64,
     /// The node's missing or damaged volumes that the backup's have replaced.
     volumes_mended: u64,
     pub(super) bytes_uploaded: u64,
@@ -126,6 +130,11 @@ impl BackupReport {
         self.volumes_uploaded += copied.uploaded.len() as u64;
         self.bytes_uploaded += copied.uploaded.iter().sum::<u64>();
         self.volumes_mended += copied.mended.len() as u64;
+        self.volumes_verified += copied.verified_count;
+        for error in &copied.replaced {
+            self.volumes_replaced += 1;
+            self.log(&format!("{error}; it is uploaded again"));
+        }
         for path in &copied.mended {
             self.log(&format!(
                 "{} was missing or damaged, and is put back from the backup",
@@ -312,6 +321,11 @@ impl BackupReport {
         );
         for (count, what) in [
             (self.volumes_uploaded, "volumes uploaded"),
+            (
+                self.volumes_verified,
+                "stored volumes read back and verified",
+            ),
+            (self.volumes_replaced, "unreadable volumes replaced"),
             (self.volumes_mended, "volumes put back on the node"),
             (self.chunks_merged, "small chunks merged"),
             (self.objects_expired, "expired objects deleted"),
@@ -334,7 +348,13 @@ impl BackupReport {
 
 fn losses_of(catalog: &Catalog) -> Vec<String> {
     let lacks = catalog.lacks().into_iter();
-    lacks
-        .map(|lack| format!("the backup has lost {lack}"))
-        .collect()
+    let lost = lacks.map(|lack| format!("the backup has lost {lack}"));
+    let unreadable = catalog.manifest.iter().flat_map(|it| it.sweep.unreadable());
+    let unreadable = unreadable.map(volume_object::name_of);
+    lost.chain(
+        unreadable.map(|it| {
+            format!("{it} of the backup cannot be read, and the node has no intact copy")
+        }),
+    )
+    .collect()
 }

@@ -15,8 +15,10 @@ use holdfast_wal::archive::Base;
 
 use super::agreement::{self, Agreement};
 use super::destination::{self, Destination};
+use super::mending::{LastRound, Mending, Verified};
 use super::predecessor::Predecessor;
-use super::volumes::{self, Copied, Mending, Verified};
+use super::sweep::Round;
+use super::volumes::{self, Copied};
 use super::{BackupOptions, BackupReport, plan};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
@@ -25,6 +27,7 @@ use crate::inputs::backup::base_object;
 use crate::inputs::backup::catalog::Lack;
 use crate::inputs::backup::chunk::{Chunk, ChunkWriter};
 use crate::inputs::backup::error::BackupError;
+use crate::inputs::backup::manifest::Sweep;
 use crate::inputs::backup::reader::stored;
 use crate::inputs::backup::store::Store;
 use crate::inputs::timeline::{BaseFile, Timeline};
@@ -39,7 +42,7 @@ const BASES_PER_PERIOD_MIN: u32 = 4;
 type Context<'c> = (&'c dyn Timeline, &'c BackupOptions);
 
 enum Job {
-    Mend(Mending),
+    Mend(Box<Mending>),
     /// With the volumes that the backup has lost already, which do not stop it.
     Upload(Base, BaseFile, Volumes, Vec<Lack>),
     /// Reads the base that is to become the oldest. The second is the oldest so far.
@@ -54,7 +57,7 @@ enum Job {
 }
 
 enum Done {
-    Mended(Copied, Verified),
+    Mended(Copied, Sweep, Verified),
     /// With its size, and the volumes that it names.
     Uploaded(Base, u64, Vec<VolumeName>, Copied),
     Verified(Base),
@@ -72,7 +75,7 @@ pub(super) struct Upkeep {
     /// Files and objects that turned out to be damaged, or to need another key.
     unreadable: HashSet<PathBuf>,
     failed_at: Option<Instant>,
-    mended_at: Option<Instant>,
+    mended: Option<LastRound>,
     verified: Verified,
     is_stopped: bool,
     /// Oldest first.
@@ -88,7 +91,7 @@ impl Upkeep {
             finished: None,
             unreadable: HashSet::new(),
             failed_at: None,
-            mended_at: None,
+            mended: None,
             verified: Verified::default(),
             is_stopped: false,
             predecessors: Vec::new(),
@@ -121,7 +124,11 @@ impl Upkeep {
             Some(Ok(mut done)) => {
                 match &mut done {
                     Done::Retired(_) => drop(self.predecessors.remove(0)),
-                    Done::Mended(_, verified) => self.verified = std::mem::take(verified),
+                    Done::Mended(.., verified) => {
+                        self.verified = std::mem::take(verified);
+                        // Other jobs get their turn, however long a round takes.
+                        self.mended = Some(LastRound::now(context.1));
+                    }
                     _ => {}
                 }
                 job = record(done, destination, report)?;
@@ -198,18 +205,22 @@ impl Upkeep {
         Ok(())
     }
 
-    /// A single run mends once, and a run that follows as often as it audits the backup.
+    /// A single run mends once. A run that follows does so as often as it audits the backup, and after the node's alarm.
     fn choose_mending(
         &mut self,
         (source, options): Context<'_>,
         destination: &Destination<'_>,
     ) -> Result<Option<Job>, BackupError> {
-        let is_due = |at: Instant| options.follow.is_some() && at.elapsed() >= destination.period();
-        if !self.mended_at.is_none_or(is_due) {
+        let is_due = |last: &LastRound| {
+            options.follow.is_some() && last.is_outdated(options, destination.period())
+        };
+        if !self.mended.as_ref().is_none_or(is_due) {
             return Ok(None);
         }
-        self.mended_at = Some(Instant::now());
-        Ok(Mending::plan(source, destination.catalog(), &mut self.verified)?.map(Job::Mend))
+        self.mended = Some(LastRound::now(options));
+        let round = options.follow.map_or(Round::ONLY, |_| Round::ONE_OF_MANY);
+        let mending = Mending::plan(source, destination, round, &mut self.verified)?;
+        Ok(mending.map(|it| Job::Mend(Box::new(it))))
     }
 
     fn choose_upload(
@@ -301,7 +312,10 @@ fn record(
     report: &mut BackupReport,
 ) -> Result<Option<Job>, BackupError> {
     match done {
-        Done::Mended(copied, _) => destination.add_volumes(copied, report),
+        Done::Mended(copied, sweep, _) => {
+            destination.add_volumes(copied, report);
+            destination.record_sweep(sweep)?;
+        }
         Done::Uploaded(base, bytes, names, copied) => {
             report.count_base(bytes);
             destination.add_volumes(copied, report);
@@ -356,8 +370,8 @@ impl Job {
         interrupt.check()?;
         Ok(match self {
             Self::Mend(mending) => {
-                let (copied, verified) = mending.run(store, interrupt)?;
-                Done::Mended(copied, verified)
+                let (copied, sweep, verified) = mending.run(store, interrupt)?;
+                Done::Mended(copied, sweep, verified)
             }
             Self::Upload(base, file, source, lacks) => {
                 let names = base_object::volumes_of(&file)?;

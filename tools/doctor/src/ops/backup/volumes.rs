@@ -1,29 +1,21 @@
-//! Keeps the volumes of ledgers in a backup, and mends the node's own from there.
+//! Uploads and deletes the volumes of ledgers.
 //!
-//! Only bases need them, because the log can make its volumes again. Each is uploaded once, before the
+//! Only bases need them, because the log can make its volumes again. Each is uploaded before the
 //! first base that names it, and deleted after the last.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::fs::File;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use holdfast_ledger::volume::VolumeName;
 use holdfast_wal::archive::Base;
 
 use super::destination::discard_if_damaged;
-use crate::base::error::DoctorError;
-use crate::base::output_file::give_to_owner_of;
 use crate::base::progress::Interrupt;
-use crate::inputs::backup::catalog::{Catalog, Lack};
+use crate::inputs::backup::catalog::Catalog;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::store::Store;
 use crate::inputs::backup::{base_object, volume_object};
-use crate::inputs::timeline::Timeline;
-use crate::inputs::volumes::{self, Volumes, folder_beside, named_by_snapshot};
-
-/// A run that follows reads an unchanged file of the node again after this time.
-const VERIFY_PERIOD: Duration = Duration::from_secs(24 * 3600);
+use crate::inputs::volumes::Volumes;
 
 /// What has been copied, in either direction.
 #[derive(Default)]
@@ -32,10 +24,31 @@ pub(super) struct Copied {
     pub(super) stored: BTreeMap<VolumeName, u64>,
     /// The size of each upload in bytes.
     pub(super) uploaded: Vec<u64>,
+    /// How many stored volumes were read back, and found intact.
+    pub(super) verified_count: u64,
+    /// Why each stored volume that was replaced could not be read.
+    pub(super) replaced: Vec<BackupError>,
     /// The node's files that were replaced.
     pub(super) mended: Vec<PathBuf>,
     /// The volumes that were needed, and had no intact copy.
     pub(super) lost: Vec<(VolumeName, BackupError)>,
+}
+
+impl Copied {
+    /// Writes or replaces a volume in the backup, and reads it back.
+    pub(super) fn put(
+        &mut self,
+        store: &dyn Store,
+        name: VolumeName,
+        file: &[u8],
+    ) -> Result<(), BackupError> {
+        let (object, bytes) = (volume_object::name_of(name), file.len() as u64);
+        store.put(&object, &mut &file[..], bytes)?;
+        discard_if_damaged(store, object, volume_object::download(store, name))?;
+        self.stored.insert(name, bytes);
+        self.uploaded.push(bytes);
+        Ok(())
+    }
 }
 
 /// Uploads those of `names` that the backup lacks, and reads them back.
@@ -50,23 +63,16 @@ pub(super) fn upload(
         return Ok(copied);
     }
     copied.stored = volume_object::list(store)?;
-    for &name in names {
-        interrupt.check()?;
-        if copied.stored.contains_key(&name) {
-            continue;
-        }
-        match source.read(name) {
-            Ok(file) => {
-                let (object, bytes) = (volume_object::name_of(name), file.len() as u64);
-                store.put(&object, &mut &file[..], bytes)?;
-                discard_if_damaged(store, object, volume_object::download(store, name))?;
-                copied.stored.insert(name, bytes);
-                copied.uploaded.push(bytes);
-            }
-            Err(error) if error.is_loss() => copied.lost.push((name, error)),
-            Err(error) => return Err(error),
-        }
-    }
+    let absent = Vec::from_iter(
+        names
+            .iter()
+            .copied()
+            .filter(|it| !copied.stored.contains_key(it)),
+    );
+    let lost = source.copy(absent, interrupt, &mut |name, file| {
+        copied.put(store, name, file)
+    })?;
+    copied.lost.extend(lost);
     Ok(copied)
 }
 
@@ -118,104 +124,4 @@ pub(super) fn delete_unnamed(
         names.iter().copied().map(volume_object::name_of),
     ))?;
     Ok(names)
-}
-
-/// When each of the node's files was last found intact, and its modification time then.
-#[derive(Default)]
-pub(super) struct Verified(HashMap<PathBuf, (Instant, SystemTime)>);
-
-/// One pass that gives each side the volumes that only the other has intact.
-pub(super) struct Mending {
-    source: Volumes,
-    /// What the backup has lost.
-    lacking: Vec<VolumeName>,
-    /// The node's files that the backup could replace, each with the newest snapshot that needs it.
-    files: HashMap<PathBuf, (VolumeName, PathBuf)>,
-    verified: Verified,
-}
-
-impl Mending {
-    /// `None` if there is nothing to look at.
-    pub(super) fn plan(
-        source: &dyn Timeline,
-        catalog: &Catalog,
-        verified: &mut Verified,
-    ) -> Result<Option<Self>, DoctorError> {
-        let lacking = Vec::from_iter(catalog.lacks().into_iter().filter_map(|lack| match lack {
-            Lack::Volume(name) => Some(name),
-            Lack::Base(_) | Lack::Entries { .. } => None,
-        }));
-        if lacking.is_empty() && catalog.volumes.is_empty() {
-            return Ok(None);
-        }
-        let mut files = HashMap::new();
-        for base in source.bases()?.into_iter().filter(|_| source.is_current()) {
-            let (folder, snapshot) = (folder_beside(&base.location), File::open(&base.location));
-            let names = snapshot
-                .and_then(named_by_snapshot)
-                .unwrap_or_default()
-                .into_iter();
-            let stored = names.filter(|it| catalog.volumes.contains_key(it));
-            files.extend(stored.map(|it| (folder.path_of(it), (it, base.location.clone()))));
-        }
-        Ok(Some(Self {
-            source: source.volumes()?,
-            lacking,
-            files,
-            verified: std::mem::take(verified),
-        }))
-    }
-
-    pub(super) fn run(
-        mut self,
-        store: &dyn Store,
-        interrupt: &Interrupt,
-    ) -> Result<(Copied, Verified), BackupError> {
-        let mut copied = upload(store, &self.source, &self.lacking, interrupt)?;
-        // The catalog reports those already.
-        copied.lost.clear();
-        self.verified.0.retain(|path, (at, modified)| {
-            at.elapsed() < VERIFY_PERIOD && modified_at(path) == Some(*modified)
-        });
-        for (path, (name, snapshot)) in self.files {
-            interrupt.check()?;
-            if self.verified.0.contains_key(&path) {
-                continue;
-            }
-            let (folder, modified) = (folder_beside(&snapshot), modified_at(&path));
-            match volumes::read(&folder, name) {
-                Ok(_) => self
-                    .verified
-                    .0
-                    .extend(modified.map(|it| (path, (Instant::now(), it)))),
-                Err(error) if error.is_loss() && snapshot.exists() => {
-                    let file = match volume_object::download(store, name) {
-                        Err(outage) if !outage.is_loss() => return Err(outage),
-                        file => file,
-                    };
-                    match file.and_then(|it| Ok(put_back(&snapshot, name, &it)?)) {
-                        Ok(()) => copied.mended.push(path),
-                        Err(cause) => copied.lost.extend([(name, error), (name, cause)]),
-                    }
-                }
-                Err(_) => {}
-            }
-        }
-        Ok((copied, self.verified))
-    }
-}
-
-/// Writes a volume beside a snapshot, for the user who owns that.
-fn put_back(snapshot: &Path, name: VolumeName, file: &[u8]) -> Result<(), DoctorError> {
-    let folder = folder_beside(snapshot);
-    let is_new = !folder.path().exists();
-    volumes::write(&folder, name, file)?;
-    match is_new {
-        true => give_to_owner_of(snapshot, folder.path()),
-        false => give_to_owner_of(snapshot, &folder.path_of(name)),
-    }
-}
-
-fn modified_at(path: &Path) -> Option<SystemTime> {
-    path.metadata().and_then(|it| it.modified()).ok()
 }

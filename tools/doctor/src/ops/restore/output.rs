@@ -14,6 +14,7 @@ use holdfast_engine::slots;
 use holdfast_engine::slots::recovery::MOMENT_FIELD;
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
+use holdfast_files::OnLoss;
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{RdbReader, Refused};
 
@@ -41,11 +42,12 @@ type Fill<'f> = &'f mut dyn FnMut(&mut Encoder<'_>) -> Result<(), DoctorError>;
 pub(crate) fn write(
     state: &mut Rebuilt<'_>,
     selection: &Selection,
-    path: &Path,
-    form: Form,
+    (path, form): (&Path, Form),
+    on_loss: OnLoss,
 ) -> Result<(), DoctorError> {
     let (keys, losses) = write_with(path, form, state.interrupt, &mut |file| {
-        file.add_selected(state, selection)
+        file.add_selected(state, selection)?;
+        state.accept_losses(on_loss)
     })?;
     report(&mut state.restored, keys, losses);
     state.restored.output = Some(path.to_path_buf());
@@ -70,8 +72,8 @@ pub(crate) fn write_trial(
 pub(crate) fn dry_run(
     state: &mut Rebuilt<'_>,
     selection: &Selection,
-    path: &Path,
-    form: Form,
+    (path, form): (&Path, Form),
+    on_loss: OnLoss,
 ) -> Result<(), DoctorError> {
     if !is_standard_output(path) {
         drop(OutputFile::create(path)?);
@@ -83,6 +85,7 @@ pub(crate) fn dry_run(
         delivery_for(path, form).dry(),
         &mut |file| file.add_selected(state, selection),
     )?;
+    state.accept_losses(on_loss)?;
     report(&mut state.restored, written.count(), losses);
     Ok(())
 }
@@ -216,16 +219,22 @@ impl Encoder<'_> {
         let failed = |error| DoctorError::io("write", path)(error);
         let interrupt = state.interrupt;
         let clock = WallClock::of(state.timeline, interrupt)?;
+        let mut listed = Vec::new();
         state.for_each_part(&mut |part, _| {
             if !std::mem::replace(has_others, true) {
                 hand_over_others(part, &mut |item| writer.item(&item).map_err(failed))?;
             }
             part.for_each_stored(&mut |key| {
                 interrupt.check()?;
-                // An unfinished `restore --into` may not have sent the volumes of its list.
-                let is_staged_list = is_volume_list(key.name()) && owner_of(key.name()).is_none();
-                if is_staged_list || !is_wanted(part, &key) {
+                if !is_wanted(part, &key) {
                     return Ok(());
+                }
+                if is_volume_list(key.name()) {
+                    // An unfinished `restore --into` may not have sent the volumes of its staged list.
+                    let Some(ledger) = owner_of(key.name()) else {
+                        return Ok(());
+                    };
+                    listed.extend(part.volumes_of(key.database(), ledger));
                 }
                 key.with_deadlines(
                     |at| clock.deadline(at),
@@ -247,9 +256,11 @@ impl Encoder<'_> {
                 )
             })
         })?;
-        state
-            .volumes()?
-            .deliver_for(&mut self.writer, &self.delivery, interrupt)
+        if matches!(self.delivery, Delivery::Impossible) {
+            return Ok(());
+        }
+        self.writer.take_volumes();
+        state.deliver(listed, &self.delivery)
     }
 }
 

@@ -48,6 +48,8 @@ pub struct Restored {
     pub notes: Vec<String>,
     /// The data that the output format cannot hold.
     pub losses: Losses,
+    /// The old entries of ledgers that are gone: a sentence for each volume.
+    pub lost_volumes: Vec<String>,
     /// The file that was written, if any.
     pub output: Option<PathBuf>,
 }
@@ -73,7 +75,7 @@ impl Restored {
 
     /// What the state or its output lacks. The report has the details.
     pub fn shortfall(&self) -> Shortfall {
-        let lacks = !self.is_complete() || !self.losses.is_empty();
+        let lacks = !self.is_complete() || !self.losses.is_empty() || !self.lost_volumes.is_empty();
         Shortfall::default()
             .with(lacks.then(|| "the result lacks data that the report names".to_owned()))
     }
@@ -115,7 +117,7 @@ impl Restored {
         for note in &self.notes {
             let _ = writeln!(text, "note: {note}");
         }
-        for missing in &self.missing {
+        for missing in self.missing.iter().chain(&self.lost_volumes) {
             let _ = writeln!(text, "LOSSY: {missing}");
         }
         for (what, lost) in &self.losses {

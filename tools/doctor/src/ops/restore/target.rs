@@ -6,13 +6,16 @@ use bytes::Bytes;
 use holdfast_engine::batch::BatchId;
 use holdfast_engine::digest::Digest;
 use holdfast_engine::slots::SlotMap;
+use holdfast_files::{Losses, OnLoss};
 
 use super::replay::Tail;
 use super::scope::Scope;
 use super::state::State;
+use super::supply::Supply;
 use super::{OnDamage, RestoreOptions, Restored, Until, rebuild};
 use crate::base::clock::utc_text;
 use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
 use crate::inputs::aof::build::Built;
 use crate::inputs::aof::replay::Replay;
@@ -20,7 +23,7 @@ use crate::inputs::timeline::batch_cursor::BatchCursor;
 use crate::inputs::timeline::batches::Chain;
 use crate::inputs::timeline::wall_clock::WallClock;
 use crate::inputs::timeline::{Next, Timeline};
-use crate::inputs::volumes::{Delivery, Volumes};
+use crate::inputs::volumes::{Delivery, LedgerVolume, Volumes};
 use crate::model::stored::Stored;
 use crate::ops::selection::{Selection, slots_text};
 
@@ -116,6 +119,7 @@ impl<'t> Target<'t> {
             return Ok(Rebuilt {
                 timeline,
                 interrupt,
+                bound: self.options.bound,
                 boundary: state.boundary,
                 slots: state.slots.take(),
                 is_partial: state.is_partial(),
@@ -136,6 +140,7 @@ impl<'t> Target<'t> {
 pub(crate) struct Rebuilt<'t> {
     pub(super) timeline: &'t dyn Timeline,
     pub(super) interrupt: &'t Interrupt,
+    bound: MemoryBound,
     built: Built,
     /// See `State::is_partial`.
     pub(super) is_partial: bool,
@@ -208,22 +213,51 @@ impl<'t> Rebuilt<'t> {
         })
     }
 
+    /// Like [`Self::volumes`], with those that the log before its base can make.
+    pub(super) fn supply(&self) -> Result<Supply<'t>, DoctorError> {
+        Ok(Supply {
+            files: self.volumes()?,
+            timeline: self.timeline,
+            base_index: self.restored.snapshot.as_ref().map_or(0, |it| it.index),
+            bound: self.bound,
+            interrupt: self.interrupt,
+        })
+    }
+
     /// Visits the state, and reads the volumes of the selected ledgers. The report says if one is lost.
     pub(crate) fn verify(&mut self, selection: &Selection) -> Result<(), DoctorError> {
-        let mut names = Vec::new();
+        let mut listed = Vec::new();
         self.for_each_part(&mut |part, _| {
-            names.extend(part.selected_volumes(selection));
+            listed.extend(part.selected_volumes(selection));
             Ok(())
         })?;
-        if let count @ 1.. = self
-            .volumes()?
-            .deliver(&names, &Delivery::Verify, self.interrupt)?
-        {
-            let what =
-                format!("{count} volumes with the old entries of ledgers are missing or damaged");
-            self.restored.missing.push(what);
+        self.deliver(listed, &Delivery::Verify)
+    }
+
+    /// Delivers volumes of a state that has been visited, and adds the lost ones to the report.
+    pub(super) fn deliver(
+        &mut self,
+        mut listed: Vec<LedgerVolume>,
+        to: &Delivery,
+    ) -> Result<(), DoctorError> {
+        if listed.is_empty() {
+            return Ok(());
         }
+        listed.retain(|it| !to.has(it.volume.name()));
+        let losses = self
+            .supply()?
+            .copy(&listed, &mut |name, file| to.put(name, file))?;
+        self.restored.lost_volumes = losses.iter().map(str::to_owned).collect();
+        to.note_folder();
         Ok(())
+    }
+
+    /// Fails if a delivery has lost volumes, unless the user accepts that.
+    pub(super) fn accept_losses(&self, on_loss: OnLoss) -> Result<(), DoctorError> {
+        let mut losses = Losses::default();
+        losses.extend(&self.restored.lost_volumes);
+        let accepted = losses.accept(on_loss).map(drop);
+        accepted.map_err(|lossy| self.failed(format!("not restored, because {lossy}")))
     }
 
     /// Whether a key of this name belonged to this state's shard.

@@ -1,14 +1,14 @@
 //! Questions about a replayed state that need no copy of a value.
 
-use holdfast_engine::keyspace::Entry;
+use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::ledger::volumes;
 use holdfast_engine::value::ValueRef;
 use holdfast_engine::{Keyspace, ledger};
-use holdfast_ledger::volume::{Volume, VolumeName};
 
 use super::Replay;
 use crate::base::clock::replay_ms;
 use crate::base::report::printable;
+use crate::inputs::volumes::LedgerVolume;
 use crate::model::selection::Selection;
 use crate::model::stored::Stored;
 
@@ -82,21 +82,28 @@ impl Replay {
     }
 
     /// The volumes of the selected ledgers. Staged ones do not count.
-    pub(crate) fn selected_volumes(&self, selection: &Selection) -> Vec<VolumeName> {
-        let mut names = Vec::new();
+    pub(crate) fn selected_volumes(&self, selection: &Selection) -> Vec<LedgerVolume> {
+        let mut listed = Vec::new();
         for (database, key) in self.keyspace.volume_lists() {
             let list = self.key(database.0.into(), key);
             if let Some(name) = ledger::owner_of(key)
                 && list.is_some_and(|it| self.is_selected(selection, &it))
             {
-                names.extend(
-                    volumes::of_ledger(&self.keyspace, database, name)
-                        .iter()
-                        .map(Volume::name),
-                );
+                listed.extend(self.volumes_of(database.0.into(), name));
             }
         }
-        names
+        listed
+    }
+
+    /// The volumes of one ledger, oldest first.
+    pub(crate) fn volumes_of(&self, database: u64, ledger: &[u8]) -> Vec<LedgerVolume> {
+        let of_ledger = |it| volumes::of_ledger(&self.keyspace, DatabaseIndex(it), ledger);
+        let listed = |volume| LedgerVolume {
+            ledger: ledger.to_vec(),
+            volume,
+        };
+        let all = u32::try_from(database).map_or_default(of_ledger);
+        all.into_iter().map(listed).collect()
     }
 
     /// Why the keys of a ledger do not belong together.

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use age::DecryptError;
 use age::stream::StreamWriter;
 
-use super::{ENCRYPTED_SUFFIX, Listed, Store, Version};
+use super::{ENCRYPTED_SUFFIX, Listed, Recipients, Store, Version};
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::keys::Keys;
 
@@ -50,10 +50,17 @@ impl Store for EncryptedStore {
     }
 
     fn open(&self, name: &str) -> Result<Box<dyn Read + '_>, BackupError> {
+        Ok(self.open_with_recipients(name)?.0)
+    }
+
+    fn open_with_recipients(
+        &self,
+        name: &str,
+    ) -> Result<(Box<dyn Read + '_>, Recipients), BackupError> {
         let object = BufReader::new(self.inner.open(&stored_name(name))?);
         let path = self.path_of(name);
         match self.keys.decrypt(object) {
-            Ok(reader) => Ok(Box::new(reader)),
+            Ok((reader, recipients)) => Ok((Box::new(reader), recipients)),
             Err(DecryptError::NoMatchingKeys) => Err(BackupError::WrongKey { path }),
             Err(DecryptError::Io(error)) => Err(BackupError::of_stream(path, error)),
             Err(_) => {

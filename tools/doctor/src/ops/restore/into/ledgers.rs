@@ -89,7 +89,7 @@ pub(super) fn put_all(
     let mut pending: BTreeMap<_, _> = ledgers.into_iter().map(unread).collect();
     let (read, interrupt) = (read_later(state, &mut pending), state.interrupt);
     interrupt.check()?;
-    let volumes = state.volumes()?;
+    let volumes = state.supply()?;
     state.for_each_part(&mut |part, _| {
         let is_here = |id: &LedgerId, _: &mut Later| part.ledger_keys(id.0, &id.1).next().is_some();
         for (id, later) in pending.extract_if(.., is_here) {

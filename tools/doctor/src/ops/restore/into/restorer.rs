@@ -42,6 +42,8 @@ pub(crate) struct Plan<'p> {
     pub(crate) allows_eviction: bool,
     /// Whether a source from another database may change a server that is not new.
     pub(crate) allows_other_database: bool,
+    /// What becomes of a ledger whose volumes are not all there.
+    pub(crate) on_loss: holdfast_files::OnLoss,
     /// `None` if the restore only adds keys.
     pub(crate) on_surplus: Option<OnSurplus>,
     /// Whether the source has no change after the state.

@@ -6,8 +6,6 @@
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, RandomState};
 
-use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::ledger::volumes;
 use holdfast_engine::ledger::{journal_key, keys_of, later_ids_key, owner_of, staged_key};
 use holdfast_ledger::volume;
 
@@ -16,7 +14,7 @@ use super::{
 };
 use crate::base::report::printable;
 use crate::inputs::aof::replay::Replay;
-use crate::inputs::volumes::Volumes;
+use crate::inputs::backup::error::BackupError;
 use crate::model::memory_estimate::memory_of;
 use crate::model::stored::Stored;
 use crate::ops::journal::reply::Nested;
@@ -25,6 +23,7 @@ use crate::ops::live::nodes::{Request, code_of, is_about_key};
 use crate::ops::live::server::Reply;
 use crate::ops::restore::into::Reason;
 use crate::ops::restore::into::ledgers::{IdState, Later, LedgerId, RestoredLedger, table_of};
+use crate::ops::restore::supply::Supply;
 
 /// Starts every key that is staged.
 pub(in crate::ops::restore::into) const STAGING: &[u8] = b"hf-restore:";
@@ -36,7 +35,7 @@ const VALID: &str = "the state has a ledger of this name, and the prefix has no 
 #[derive(Clone, Copy)]
 struct Ledger<'l> {
     part: &'l Replay,
-    volumes: &'l Volumes,
+    volumes: &'l Supply<'l>,
     source: u64,
     name: &'l [u8],
     prefix: &'l [u8],
@@ -60,11 +59,20 @@ struct Undone {
     seals: BTreeSet<String>,
 }
 
+/// Why a volume has not reached the server.
+struct Unsent(String);
+
+impl From<BackupError> for Unsent {
+    fn from(error: BackupError) -> Self {
+        Self(format!("cannot read a volume: {error}"))
+    }
+}
+
 impl Restorer<'_> {
     /// Restores a ledger, unless the restore has stopped. It counts as one key.
     pub(in crate::ops::restore::into) fn put_ledger(
         &mut self,
-        (part, volumes): (&Replay, &Volumes),
+        (part, volumes): (&Replay, &Supply<'_>),
         id @ (source, name): &LedgerId,
         later: &Later,
         on_existing: &OnExisting,
@@ -299,23 +307,22 @@ impl Restorer<'_> {
 
     /// They follow the staged list, which keeps the nodes from deleting them. A dry run only reads them.
     fn send_volumes(&mut self, ledger: Ledger<'_>) -> Result<(), String> {
-        let database =
-            DatabaseIndex(u32::try_from(ledger.source).expect("an engine holds the ledger"));
-        for it in volumes::of_ledger(ledger.part.keyspace(), database, ledger.name) {
-            self.plan.interrupt.check().map_err(|_| "interrupted")?;
-            let file = ledger
-                .volumes
-                .read(it.name())
-                .map_err(|error| match error.is_loss() {
-                    true => {
-                        format!("BROKEN in this source, so use another node or a backup: {error}")
-                    }
-                    false => format!("cannot read a volume: {error}"),
-                })?;
+        let (name, listed) = (
+            ledger.name,
+            ledger.part.volumes_of(ledger.source, ledger.name),
+        );
+        let losses = ledger.volumes.copy(&listed, &mut |_, file| {
             if !self.plan.is_dry_run {
-                self.send(ledger.name, &[volume::COMMAND, ledger.name, &file])?;
+                self.send(name, &[volume::COMMAND, name, file])
+                    .map_err(Unsent)?;
             }
-        }
+            Ok(())
+        });
+        let accepted = losses.map_err(|Unsent(why)| why)?.accept(self.plan.on_loss);
+        let losses = accepted.map_err(|lossy| {
+            format!("BROKEN in this source, so try another node or a backup: {lossy}")
+        })?;
+        self.tally.missing.extend(losses.iter().map(str::to_owned));
         Ok(())
     }
 
