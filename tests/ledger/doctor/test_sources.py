@@ -1,6 +1,7 @@
 """Each `ledger` command gives the same result from a server, a data directory and a backup, or fails."""
 
 import re
+import time
 
 import pytest
 from servers import repository_root
@@ -83,6 +84,8 @@ def test_an_open_hold_is_audited_when_its_parcel_is_in_another_volume(node, wall
 
 @pytest.mark.parametrize("damage", ["missing", "changed"])
 def test_a_bad_volume_fails_every_command(node, aged, damage):
+    # The node must not make it again from its log.
+    node.call("HOLDFAST", "HISTORY", "PURGE")
     aged.run("backup", node.directory, "--to", "backup")
     name = volumes_of(node)[1].stem
     copies = [path for root in (node.directory, aged.directory) for path in root.rglob(f"{name}*")]
@@ -95,9 +98,52 @@ def test_a_bad_volume_fails_every_command(node, aged, damage):
         for command in COMMANDS:
             file = ("--output", "rows.csv") if command == ("export",) else ()
             output, messages = aged.report(*command, *file, source=source, status=1)
-            assert name in messages, (source, command)
-            assert output == ""
+            assert name in (output if command == ("audit",) else messages), (source, command)
+            assert "(findings: 1)" in output if command == ("audit",) else output == ""
     assert not (aged.directory / "rows.csv").exists()
+
+
+def test_the_audit_names_each_gap_and_the_trial_balance_needs_none(node, aged):
+    """Accounts and holds are opened in each gap, and used or not used after it."""
+    pay(aged, node, "between")
+    aged("OPEN", "idle", "EUR")
+    aged("OPEN", "late", "EUR")
+    aged("HOLD", "old", "cash", "late", "9")
+    aged("SET", "shop", "FROZEN", "YES")
+    hidden = aged("TRANSFER", "hidden", "cash", "idle", "7", "AND", "cash", "late", "2")
+    pay(aged, node, "after")
+    moment = int(aged("TRANSFER", "mark", "cash", "bob", "1").partition("-")[0]) + 20
+    wait_for(lambda: time.time() * 1000 > moment + 20, "that moment")
+    aged("TRANSFER", "drawn", "cash", "late", "4", "AGAINST", "old")
+    aged("REVERSE", "undone", "hidden", "AMOUNTS", 2, "0", "1")
+    aged("OPEN", "new", "EUR")
+    node.call("CONFIG", "SET", "holdfast-ledger-journal-bytes", "32mb")
+    node.call("HOLDFAST", "HISTORY", "PURGE")
+    wanted = [aged.rows("balances"), aged.rows("balances", "--at", moment)]
+
+    def holds(path):
+        ends = re.search(r"from (\S+) to (\S+)\)", aged.run("check", path)[0]).groups()
+        first, last, entry = ([int(part) for part in it.split("-")] for it in (*ends, hidden))
+        return first, first <= entry <= last
+
+    ranges = sorted((*holds(path), path.stem) for path in volumes_of(node))
+    at = next(number for number, it in enumerate(ranges) if it[1])
+    lost = [ranges[number][2] for number in (0, at - 1, at)]
+    for name in lost:
+        for path in list(node.directory.rglob(f"{name}.vol")):
+            path.unlink()
+    aged("WRITEOFF", *lost)
+    node.call("SAVE")
+    aged.run("backup", node.directory, "--to", "backup", status=(0, 1))
+    for source in (aged.url, "backup"):
+        report, _ = aged.report("audit", source=source, status=1)
+        assert "(findings: 3)" in report and all(f"{name} is written off" in report for name in lost), report
+        assert [aged.rows("balances", source=source), aged.rows("balances", "--at", moment, source=source)] == wanted
+    aged.report("balances", "--at", int(hidden.partition("-")[0]) - 1, source="backup", status=1)
+    aged.report("export", source="backup", status=1)
+    aged.run("restore", "backup", "--output", "out.rdb")
+    aged.run("convert", "out.rdb", "--to", "rdb14", "--output", "copy.rdb")
+    aged.run("check", "copy.rdb")
 
 
 def test_a_copy_answers_only_for_the_time_that_it_covers(node, wallet_at):

@@ -11,7 +11,7 @@ use holdfast_formats::rdb::{
     ARRAY_ID, BITMAP_ID, LONG_BITMAP_ID, PATH_HASH_ID, PathHash, StreamId, StreamMeta, array_len,
     bitmap_string, module_name,
 };
-use holdfast_ledger::volume::{Volume, VolumeName};
+use holdfast_ledger::volume::{Listed, VolumeName};
 
 /// A key with its value.
 #[derive(Clone, Debug, PartialEq)]
@@ -43,7 +43,11 @@ impl Key {
         };
         members
             .iter()
-            .filter_map(|(member, _)| Some(Volume::from_bytes(member)?.name()))
+            .filter_map(|(member, score)| {
+                Listed::parse((holdfast_formats::Element::Text(member), *score))
+            })
+            .filter(|it| !it.is_gap)
+            .map(|it| it.volume.name())
     }
 
     /// Translates the expiry times of the key and its elements.

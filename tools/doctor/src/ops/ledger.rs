@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `source`, `offline` | answers the ledger's read commands: a server, or a state that the doctor has rebuilt |
 //! | `entries`, `checksums` | all entries in order, from volumes, the journal and an archive; verifies that each follows the one before it |
+//! | `gaps`, `stated` | go on after a volume that is lost; the trial balance without it |
 //! | `audit`, `observation` | compares the stored accounts and holds with the books |
 //! | `books`, `reversals`, `findings` | what the entries add up to, and which rules they break |
 //! | `period`, `bound` | the entries between two ids or times |
@@ -24,6 +25,7 @@ pub(crate) mod close;
 pub(crate) mod days;
 mod entries;
 mod findings;
+mod gaps;
 mod observation;
 pub(crate) mod offline;
 mod period;
@@ -31,6 +33,7 @@ pub(crate) mod postings;
 mod reversals;
 pub(crate) mod rows;
 pub(crate) mod source;
+mod stated;
 pub(crate) mod table;
 mod tally;
 

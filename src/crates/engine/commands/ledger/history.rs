@@ -166,6 +166,23 @@ fn entries(
     })
 }
 
+/// The only page of `LEDGER.SCAN … VOLUMES`: the members of the list, oldest first.
+pub(super) fn list_volumes(
+    context: &ReadContext<'_>,
+    name: &[u8],
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    store::read(context, name, |books| AllEntries::of(books).map(drop))?;
+    let listed = volumes::with_gaps_of(context.keyspace, context.database, name);
+    reply.array(2);
+    reply.bulk(b"0");
+    reply.array(listed.len());
+    for it in listed {
+        reply.bulk(&it.member());
+    }
+    Ok(())
+}
+
 fn add_volume(
     context: &mut WriteContext<'_>,
     args: &mut Args<'_>,

@@ -83,6 +83,7 @@ pub(super) const SCAN: Command<Handler> = Command::read("ledger.scan", Group::Mo
                 &[
                     Argument::word("accounts", "ACCOUNTS"),
                     Argument::word("holds", "HOLDS"),
+                    Argument::word("volumes", "VOLUMES"),
                 ],
             ),
             COUNT,
@@ -261,6 +262,9 @@ fn scan(
         Listing::Accounts
     } else if args.accept("HOLDS") {
         Listing::Holds
+    } else if args.accept("VOLUMES") {
+        args.finish()?;
+        return super::history::list_volumes(context, name, reply);
     } else {
         return Err(CommandError::Syntax);
     };

@@ -7,11 +7,12 @@ use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::volume::Listed;
 
 use super::books::Books;
 use super::checksums::lost_end;
 use super::observation::{Kind, Observation};
-use super::source::failure;
+use super::source::{failure, parse_page};
 use super::{BROKEN, Ledger};
 use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::report::Printable;
@@ -97,6 +98,7 @@ impl Audit<'_> {
             return Ok(());
         }
         entries.go_to(source, StreamId::MIN)?;
+        // Only reversals before the first gap are kept, so their originals are there too.
         entries.catch_up(source, &mut |entry, unpacked, _| {
             let payment = unpacked.and_then(|it| it.change.payment());
             if let Some(finding) = payment.and_then(|it| reversals.check(entry, it)) {
@@ -124,8 +126,7 @@ impl Audit<'_> {
                 Err(error) if code_of(&error) == BROKEN => return Ok(Err(error)),
                 reply => reply.map_err(failure)?,
             };
-            let (next, mut names) =
-                parse_page(Nested(&page)).ok_or_else(JournalError::malformed)?;
+            let (next, mut names) = parse_page(Nested(&page))?;
             // A hold's reply needs its entry. So those that the books have are compared later, one volume after the other.
             names.retain(|it| kind == Kind::Account || !self.books.holds.contains_key(*it));
             self.compare(kind, &names)?;
@@ -151,6 +152,10 @@ impl Audit<'_> {
                     kind.mark_compared(&mut self.books, name);
                     self.books.findings.add(kind.finding(name, &error));
                 }
+                // The hold's entry is in a gap, which has its own finding.
+                Err(error) if self.books.has_gap && code_of(&error) == "IOERR" => {
+                    kind.mark_compared(&mut self.books, name);
+                }
                 reply => observations.push(Observation::of(kind, name, reply, position)?),
             }
         }
@@ -158,16 +163,44 @@ impl Audit<'_> {
         self.catch_up(observations.into())
     }
 
+    /// Names the gaps at which a read has failed, or returns its error.
+    fn pass_gaps(&mut self, error: JournalError) -> Result<(), JournalError> {
+        let gaps = self.ledger.pass_gaps(&error)?;
+        if gaps.is_empty() {
+            return Err(error);
+        }
+        for Listed { volume, is_gap, .. } in gaps {
+            let (name, count, first, last) =
+                (volume.name(), volume.count, volume.first, volume.last);
+            let why = match is_gap {
+                true => format!("the volume {name} is written off"),
+                false => error.to_string(),
+            };
+            self.books.findings.add_gap(format!(
+                "gap: {count} entries from {first} to {last}: {why}"
+            ));
+        }
+        self.books.forget();
+        Ok(())
+    }
+
     /// Adds the new entries to the books, and compares each observation on the way.
     fn catch_up(&mut self, mut waiting: VecDeque<Observation<'_>>) -> Result<(), JournalError> {
-        let (Ledger { source, entries }, books) = (&mut self.ledger, &mut self.books);
-        let end = entries.catch_up(source, &mut |entry, unpacked, fault| {
-            while let Some(due) = waiting.pop_front_if(|it| it.at < entry) {
-                due.compare(books);
+        let end = loop {
+            let (Ledger { source, entries }, books) = (&mut self.ledger, &mut self.books);
+            let read = entries.catch_up(source, &mut |entry, unpacked, fault| {
+                while let Some(due) = waiting.pop_front_if(|it| it.at < entry) {
+                    due.compare(books);
+                }
+                books.add(entry, unpacked.map(|it| &it.change), fault);
+                ControlFlow::Continue(())
+            });
+            match read {
+                Ok(end) => break end,
+                Err(error) => self.pass_gaps(error)?,
             }
-            books.add(entry, unpacked.map(|it| &it.change), fault);
-            ControlFlow::Continue(())
-        })?;
+        };
+        let (entries, books) = (&self.ledger.entries, &mut self.books);
         if end == End::Lost {
             books.findings.add(lost_end(entries.position));
         }
@@ -179,12 +212,4 @@ impl Audit<'_> {
         }
         Ok(())
     }
-}
-
-/// The next cursor, and the names.
-fn parse_page(page: Nested<'_>) -> Option<(&[u8], Vec<&[u8]>)> {
-    let mut items = page.items()?;
-    let next = items.next()?.bytes()?;
-    let names = items.next()?.items()?.map(Nested::bytes);
-    Some((next, names.collect::<Option<_>>()?))
 }

@@ -2,11 +2,11 @@
 
 use holdfast_formats::rdb::StreamId;
 
-use super::Ledger;
 use super::bound::time_in;
 use super::days::Days;
 use super::table::Output;
 use super::tally::Tally;
+use super::{Ledger, stated};
 use crate::base::report::Printable;
 use crate::ops::journal::error::JournalError;
 
@@ -32,10 +32,13 @@ pub(crate) fn write(
                 ledger.source.check_passed(ms)?;
             }
             let period = ledger.begin([StreamId::MIN, *until])?;
-            ledger.read(period, &mut |_, it| {
+            let read = ledger.read(period, &mut |_, it| {
                 tally.add(&it.change);
                 Ok(())
-            })?;
+            });
+            if let Err(error) = read {
+                tally = stated::after_gaps(&mut ledger, period, error)?;
+            }
         }
         Cutoff::Dated(days) => ledger.read_days(days, &mut |_, it, _| {
             tally.add(&it.change);

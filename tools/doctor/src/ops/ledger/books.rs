@@ -1,7 +1,7 @@
 //! `Books`: the accounts and open holds that a journal's entries add up to, and the rules that each entry obeys.
 //!
 //! Where an entry states another sum, the books note that and go on with the stated one, so that one
-//! lost entry does not make all later ones wrong.
+//! lost entry does not make all later ones wrong. After a gap they know nothing, and take each first statement as given.
 
 use std::collections::BTreeMap;
 
@@ -23,6 +23,7 @@ pub(super) struct Books {
     pub(super) findings: Findings,
     /// The last day that is sealed.
     sealed: Option<Date>,
+    pub(super) has_gap: bool,
     /// The entry that is being added.
     entry: StreamId,
 }
@@ -39,6 +40,16 @@ pub(super) struct Account {
     /// The open holds that name it.
     holds_count: u64,
     pub(super) is_compared: bool,
+    pub(super) unknown: Unknown,
+}
+
+/// What no entry since a gap has stated of an account.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Unknown {
+    pub(super) balance: bool,
+    pub(super) held: bool,
+    /// Its overdraft and its standing.
+    pub(super) terms: bool,
 }
 
 pub(super) struct Hold {
@@ -91,6 +102,22 @@ impl Books {
         }
     }
 
+    /// Forgets all that the entries of a gap may have changed.
+    pub(super) fn forget(&mut self) {
+        self.has_gap = true;
+        self.holds.clear();
+        self.accounts.values_mut().for_each(Account::forget);
+    }
+
+    /// After a gap, an account without an OPEN has had it there.
+    pub(super) fn assume(&mut self, name: &[u8], asset: &[u8], decimals: u8) {
+        if self.has_gap && !self.accounts.contains_key(name) {
+            let mut account = Account::new(asset, decimals, None);
+            account.forget();
+            self.accounts.insert(name.into(), account);
+        }
+    }
+
     /// What the balances of each asset add up to.
     pub(super) fn sums(&self) -> BTreeMap<&[u8], Money> {
         let mut sums = BTreeMap::new();
@@ -106,23 +133,21 @@ impl Books {
         if self.accounts.contains_key(terms.account) {
             return self.note(&format!("it opens {} again", Printable(terms.account)));
         }
-        let account = Account {
-            asset: terms.asset.into(),
-            decimals,
-            balance: 0,
-            held: 0,
-            overdraft: terms.overdraft.map(|it| it.units),
-            standing: Standing::default(),
-            holds_count: 0,
-            is_compared: false,
-        };
+        let account = Account::new(terms.asset, decimals, terms.overdraft.map(|it| it.units));
         self.accounts.insert(terms.account.into(), account);
     }
 
     fn set(&mut self, terms: &Terms<'_>, standing: Standing) {
+        // Without a limit, the entry does not show the asset's decimals.
+        match terms.overdraft {
+            Some(limit) => self.assume(terms.account, terms.asset, limit.decimals),
+            None if self.has_gap && !self.accounts.contains_key(terms.account) => return,
+            None => {}
+        }
         let Some(account) = self.account(terms.account, terms.asset) else {
             return;
         };
+        account.unknown.terms = false;
         (account.overdraft, account.standing) = (terms.overdraft.map(|it| it.units), standing);
         if standing.is_closed && (account.balance != 0 || account.holds_count > 0) {
             let name = Printable(terms.account);
@@ -160,7 +185,7 @@ impl Books {
                 first = Privilege::Held;
             }
             Basis::Original { id, reversed, .. } => {
-                if !self.reversals.add(self.entry, id, reversed, &payment.legs) {
+                if !self.has_gap && !self.reversals.add(self.entry, id, reversed, &payment.legs) {
                     let id = Printable(id);
                     self.note(&format!(
                         "its legs do not fit what it states of the reversals of {id}"
@@ -204,9 +229,13 @@ impl Books {
 
     /// Returns whether the account is beyond its overdraft then.
     fn book(&mut self, leg: &Leg<'_>, side: &Side<'_>, units: i128, privilege: Privilege) -> bool {
+        self.assume(side.account, leg.asset, side.balance.decimals);
         let Some(account) = self.account(side.account, leg.asset) else {
             return false;
         };
+        if std::mem::take(&mut account.unknown.balance) {
+            account.balance = side.balance.units.saturating_sub(units);
+        }
         let sum = account.money(account.balance.saturating_add(units));
         account.balance = side.balance.units;
         let (standing, is_short) = (account.standing, account.is_short());
@@ -228,6 +257,7 @@ impl Books {
             self.note(&format!("the hold {} is open already", Printable(new.id)));
         }
         for name in [new.from, new.to] {
+            self.assume(name, new.asset, new.amount.decimals);
             if let Some(account) = self.account(name, new.asset) {
                 account.holds_count += 1;
                 let standing = account.standing;
@@ -242,7 +272,11 @@ impl Books {
     fn draw(&mut self, taken: &Reservation<'_>, left: i128) -> Option<i128> {
         let id = taken.id;
         let Some(hold) = self.holds.get_mut(id) else {
-            self.note(&format!("the hold {} is not open", Printable(id)));
+            self.assume(taken.from, taken.asset, taken.held.decimals);
+            match self.accounts.get_mut(taken.from).filter(|_| self.has_gap) {
+                Some(account) => account.unknown.held = true,
+                None => self.note(&format!("the hold {} is not open", Printable(id))),
+            }
             self.reserve(taken, 0);
             return None;
         };
@@ -268,6 +302,9 @@ impl Books {
 
     fn reserve(&mut self, stated: &Reservation<'_>, units: i128) {
         if let Some(account) = self.account(stated.from, stated.asset) {
+            if std::mem::take(&mut account.unknown.held) {
+                account.held = stated.held.units.saturating_sub(units);
+            }
             let sum = account.money(account.held.saturating_add(units));
             account.held = stated.held.units;
             self.compare("held sum", stated.from, stated.held, sum);
@@ -318,6 +355,31 @@ impl Books {
 }
 
 impl Account {
+    fn new(asset: &[u8], decimals: u8, overdraft: Option<i128>) -> Self {
+        Self {
+            asset: asset.into(),
+            decimals,
+            balance: 0,
+            held: 0,
+            overdraft,
+            standing: Standing::default(),
+            holds_count: 0,
+            is_compared: false,
+            unknown: Unknown::default(),
+        }
+    }
+
+    /// Leaves the values that break no rule.
+    fn forget(&mut self) {
+        (self.balance, self.held, self.holds_count) = (0, 0, 0);
+        (self.overdraft, self.standing) = (None, Standing::default());
+        self.unknown = Unknown {
+            balance: true,
+            held: true,
+            terms: true,
+        };
+    }
+
     pub(super) const fn money(&self, units: i128) -> Money {
         let decimals = self.decimals;
         Money { units, decimals }
@@ -326,7 +388,7 @@ impl Account {
     fn is_short(&self) -> bool {
         let available = self.balance.saturating_sub(self.held);
         self.overdraft
-            .is_some_and(|it| available.saturating_add(it) < 0)
+            .is_some_and(|it| !self.unknown.balance && available.saturating_add(it) < 0)
     }
 }
 

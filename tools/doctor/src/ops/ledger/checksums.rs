@@ -16,7 +16,11 @@ impl Checksums {
     pub(super) const UNKNOWN: Self = Self { previous: None };
 
     pub(super) fn after(entry: &Stored<'_>) -> Self {
-        let previous = Some(entry.check());
+        Self::after_check(entry.check())
+    }
+
+    pub(super) const fn after_check(check: u64) -> Self {
+        let previous = Some(check);
         Self { previous }
     }
 

@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use holdfast_formats::rdb::StreamId;
 use holdfast_ledger::Steps;
 use holdfast_ledger::journal::{Stored, Unpacked, entries_in};
+use holdfast_ledger::volume::Volume;
 
 use super::BROKEN;
 use super::checksums::Checksums;
@@ -84,6 +85,10 @@ impl<'e> Entries<'e> {
             }
         };
         Ok(())
+    }
+
+    pub(super) const fn go_past(&mut self, volume: &Volume) {
+        (self.position, self.checksums) = (volume.last, Checksums::after_check(volume.check));
     }
 
     /// Visits at least the entries that exist now, unless the visitor stops.

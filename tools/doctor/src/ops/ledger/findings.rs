@@ -4,6 +4,8 @@ const LISTED_MAX: usize = 100;
 
 #[derive(Default)]
 pub(super) struct Findings {
+    /// All are listed, and take no place from the others.
+    gaps: Vec<String>,
     listed: Vec<String>,
     pub(super) count: usize,
 }
@@ -16,10 +18,15 @@ impl Findings {
         }
     }
 
+    pub(super) fn add_gap(&mut self, finding: String) {
+        self.count += 1;
+        self.gaps.push(finding);
+    }
+
     pub(super) fn to_text(&self) -> String {
-        let unlisted = self.count - self.listed.len();
+        let unlisted = self.count - self.gaps.len() - self.listed.len();
         let more = (unlisted > 0).then(|| format!("and {unlisted} more"));
-        let lines = self.listed.iter().chain(&more);
+        let lines = self.gaps.iter().chain(&self.listed).chain(&more);
         lines.map(|line| format!("  {line}\n")).collect()
     }
 }

@@ -1,6 +1,7 @@
 //! `Observation`: the source's reply about an account or a hold, and its comparison with the books.
 
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::Money;
 
 use super::books::Books;
 use super::source::failure;
@@ -74,8 +75,15 @@ impl<'o> Observation<'o> {
 
     pub(super) fn compare(self, books: &mut Books) {
         let Self { kind, name, .. } = self;
+        if let (Kind::Account, Some(values), true) = (kind, &self.values, books.has_gap) {
+            learn(books, name, values);
+        }
         kind.mark_compared(books, name);
         let expected = kind.values_in(books, name);
+        // It may have been opened in the gap.
+        if kind == Kind::Hold && books.has_gap && expected.is_none() {
+            return;
+        }
         let mut add = |fault: &str| books.findings.add(kind.finding(name, fault));
         match (self.values, expected) {
             (None, None) => {}
@@ -168,6 +176,31 @@ impl Kind {
             Self::Account => format!("account {}: {fault}", Printable(name)),
             Self::Hold => format!("hold {}: {fault}", Printable(name)),
         }
+    }
+}
+
+/// Gives an account the stored values that no entry since a gap has stated.
+fn learn(books: &mut Books, name: &[u8], values: &Values) {
+    let [asset, balance, held, overdraft, frozen, closed] = &values[..] else {
+        return;
+    };
+    let (Some(balance), Some(held)) = (Money::parse(balance), Money::parse(held)) else {
+        return;
+    };
+    books.assume(name, asset, balance.decimals);
+    let Some(account) = books.accounts.get_mut(name) else {
+        return;
+    };
+    let unknown = std::mem::take(&mut account.unknown);
+    if unknown.balance {
+        account.balance = balance.units;
+    }
+    if unknown.held {
+        account.held = held.units;
+    }
+    if unknown.terms {
+        account.overdraft = Money::parse(overdraft).map(|it| it.units);
+        (account.standing.is_frozen, account.standing.is_closed) = (frozen == b"1", closed == b"1");
     }
 }
 

@@ -80,7 +80,10 @@ impl Offline<'_> {
             if let Some(&name) = unreadable.first().filter(|it| !fetched.contains(*it)) {
                 keyspace.ledger_recall.take();
                 fetched.push(name);
-                self.shelf.hold(&fetched)?;
+                match self.shelf.hold(&fetched) {
+                    Err(error) if error.is_loss() => return Ok(Err(format!("IOERR {error}"))),
+                    held => held?,
+                }
             }
         }
         let mut reply = holdfast_resp::Reply::new(Protocol::Resp2);

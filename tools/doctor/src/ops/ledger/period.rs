@@ -28,6 +28,12 @@ pub(super) struct Period {
     until: Bound,
 }
 
+impl Period {
+    pub(super) fn ends_before(self, entry: StreamId) -> bool {
+        self.until.precedes(entry)
+    }
+}
+
 impl Ledger<'_> {
     /// Fails unless the ledger exists, with this account if one is given, and its keys belong together.
     pub(super) fn check_has(&mut self, account: Option<&[u8]>) -> Result<(), JournalError> {

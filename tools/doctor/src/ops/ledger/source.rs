@@ -11,6 +11,7 @@ use crate::inputs::backup::store::Store;
 use crate::ops::journal::client::Client;
 use crate::ops::journal::error::JournalError;
 use crate::ops::journal::feed::Feed;
+use crate::ops::journal::reply::Nested;
 use crate::ops::live::nodes::code_of;
 use crate::ops::live::server::{Endpoint, Reply};
 use crate::ops::live::version;
@@ -126,6 +127,17 @@ impl<'s> Source<'s> {
             )
         }))
     }
+}
+
+/// The next cursor and the names in a reply of LEDGER.SCAN.
+pub(super) fn parse_page(page: Nested<'_>) -> Result<(&[u8], Vec<&[u8]>), JournalError> {
+    let parse = || {
+        let mut items = page.items()?;
+        let next = items.next()?.bytes()?;
+        let names = items.next()?.items()?.map(Nested::bytes);
+        Some((next, names.collect::<Option<_>>()?))
+    };
+    parse().ok_or_else(JournalError::malformed)
 }
 
 /// An error reply that ends the work.

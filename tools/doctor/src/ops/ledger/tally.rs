@@ -36,7 +36,7 @@ pub(super) struct Account {
     pub(super) asset: Box<[u8]>,
     pub(super) decimals: u8,
     pub(super) balance: Sum,
-    held: Sum,
+    pub(super) held: Sum,
 }
 
 /// In the smallest unit of an asset. A partial sum may overflow although the whole does not.
