@@ -107,6 +107,15 @@ pub(crate) fn may_hold(session: &Session, call: &Call<'_>) -> bool {
     }
 }
 
+/// Whether a call writes a ledger, by itself, in its transaction or in a script.
+pub(super) fn writes(core: &Core, session: &Session, call: &Call<'_>) -> bool {
+    let mut writes = false;
+    inspect::for_each_about_to_run(session, call, |command, line| {
+        writes |= command.writes_ledger || inspect::may_pay(core, session.database, command, line);
+    });
+    writes
+}
+
 /// Drops the old entries that were read for a command, unless it goes on after a suspended script.
 #[cold]
 pub(crate) fn end_recall(core: &Core) {

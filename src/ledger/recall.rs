@@ -1,7 +1,7 @@
 //! Parks a ledger's command until the old entries that it needs have been read on another thread.
 //!
 //! Only a few commands have a [`Turn`] at a time, which bounds the threads, the reads of the disk and the memory.
-//! The others queue, and keep nothing meanwhile.
+//! The others queue, and keep nothing meanwhile. Writes have a queue of their own.
 
 use std::cell::RefCell;
 use std::mem::take;
@@ -13,8 +13,10 @@ use std::time::Duration;
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Reach;
 use holdfast_engine::commands::ledger;
+use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
+use super::calls::writes;
 use crate::client::calls::Call;
 use crate::client::requests::Turn;
 use crate::client::session::{Session, SessionId};
@@ -46,14 +48,18 @@ pub(crate) fn holds(core: &mut Core, session: &mut Session, call: &Call<'_>) -> 
     // No reply depends on what the preparation has seen.
     keyspace.observed.take_need();
     let recall = keyspace.ledger_recall.take();
-    let free_seat = || Arc::clone(&core.files.seats).try_acquire_owned().ok();
+    let seats = Arc::clone(match writes(core, session, call) {
+        true => &core.files.writers_seats,
+        false => &core.files.seats,
+    });
+    let free_seat = || Arc::clone(&seats).try_acquire_owned().ok();
     let mut turn = turn.or_else(|| free_seat().map(Turn::new));
     if let Some(turn) = &mut turn {
         turn.recall = recall;
     }
     let offer = Rc::default();
     session.requests.current_mut().turn = Rc::downgrade(&offer);
-    tokio::task::spawn_local(serve(core.files.core(), session.id, turn, offer));
+    tokio::task::spawn_local(serve(core.files.core(), session.id, seats, turn, offer));
     true
 }
 
@@ -88,10 +94,11 @@ fn prepare(core: &Core, session: &Session, call: &Call<'_>) {
 async fn serve(
     shared: Shared,
     id: SessionId,
+    seats: Arc<Semaphore>,
     turn: Option<Turn>,
     offer: Rc<RefCell<Option<Turn>>>,
 ) {
-    let mut next = pin!(next_turn(&shared, turn));
+    let mut next = pin!(next_turn(&shared, seats, turn));
     loop {
         let turn = timeout(WAKE_INTERVAL, &mut next).await.ok();
         if Rc::weak_count(&offer) == 0 {
@@ -105,14 +112,13 @@ async fn serve(
     }
 }
 
-async fn next_turn(shared: &Shared, turn: Option<Turn>) -> Turn {
+async fn next_turn(shared: &Shared, seats: Arc<Semaphore>, turn: Option<Turn>) -> Turn {
     let Some(mut turn) = turn else {
-        let seats = Arc::clone(&shared.borrow().files.seats);
         return Turn::new(seats.acquire_owned().await.expect("it is never closed"));
     };
     let store = shared.borrow().group.volumes().clone();
     let read = move || {
-        store.suspect(turn.memory.cover(|| turn.recall.read(store.folder())));
+        store.suspect(turn.memory.cover(|| turn.recall.read(&store.indexes())));
         turn
     };
     thread::run_on_pool(read).await

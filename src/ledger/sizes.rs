@@ -11,7 +11,7 @@ use holdfast_ledger::volume::Volume;
 
 use crate::raft_group::RaftGroup;
 
-const MEASURED_PER_STEP: usize = 32;
+const LEDGERS_PER_STEP: usize = 32;
 /// The steps without work after a round, because a ledger takes time for each of its volumes.
 const PAUSE_STEPS_COUNT: u32 = 9;
 /// Bounds the series of the metrics.
@@ -23,8 +23,7 @@ pub(crate) struct Survey {
     /// Those with a consumer that holds entries back, and then the largest.
     pub(crate) shown: Vec<Ledger>,
     found: Vec<Ledger>,
-    /// The last ledger that was measured.
-    cursor: (DatabaseIndex, Box<[u8]>),
+    walk: Walk,
     pause_steps_count: u32,
 }
 
@@ -34,14 +33,8 @@ impl Survey {
             self.pause_steps_count -= 1;
             return;
         }
-        let (keyspace, (first, after)) = (group.keyspace(), &self.cursor);
-        let databases = (first.0..keyspace.served_databases_count()).map(DatabaseIndex);
-        let names = databases.flat_map(|database| {
-            let after: &[u8] = if database == *first { after } else { b"" };
-            let names = keyspace.ledger_names(database, after);
-            names.map(move |name| (database, Box::<[u8]>::from(name)))
-        });
-        let next: Vec<_> = names.take(MEASURED_PER_STEP).collect();
+        let keyspace = group.keyspace();
+        let next = self.walk.next_few(keyspace);
         let measured = next.iter().filter_map(|it| measure(group, it.0, &it.1));
         self.found.extend(measured);
         // No reply depends on this.
@@ -49,16 +42,33 @@ impl Survey {
         let rank = |it: &Ledger| Reverse((it.holding_group.is_some(), it.entries_count));
         self.found.sort_by_key(rank);
         self.found.truncate(SHOWN_COUNT_MAX);
-        match next.into_iter().nth(MEASURED_PER_STEP - 1) {
-            Some(last) => self.cursor = last,
-            None => {
-                *self = Self {
-                    shown: std::mem::take(&mut self.found),
-                    pause_steps_count: PAUSE_STEPS_COUNT,
-                    ..Self::default()
-                };
-            }
+        if self.walk.is_at_start() {
+            self.shown = std::mem::take(&mut self.found);
+            self.pause_steps_count = PAUSE_STEPS_COUNT;
         }
+    }
+}
+
+/// Goes through the ledgers of all databases, again and again. It has the last one that it has given.
+#[derive(Debug, Default)]
+pub(super) struct Walk(Option<(DatabaseIndex, Box<[u8]>)>);
+
+impl Walk {
+    pub(super) fn next_few(&mut self, keyspace: &Keyspace) -> Vec<(DatabaseIndex, Box<[u8]>)> {
+        let (first, after) = self.0.take().unwrap_or_default();
+        let databases = (first.0..keyspace.served_databases_count()).map(DatabaseIndex);
+        let names = databases.flat_map(|database| {
+            let after: &[u8] = if database == first { &after } else { b"" };
+            let names = keyspace.ledger_names(database, after);
+            names.map(move |name| (database, Box::<[u8]>::from(name)))
+        });
+        let next: Vec<_> = names.take(LEDGERS_PER_STEP).collect();
+        self.0 = next.get(LEDGERS_PER_STEP - 1).cloned();
+        next
+    }
+
+    pub(super) const fn is_at_start(&self) -> bool {
+        self.0.is_none()
     }
 }
 

@@ -35,6 +35,12 @@ pub(crate) struct VolumeWriter {
     is_failing: bool,
 }
 
+impl VolumeWriter {
+    pub(super) const fn is_failing(&self) -> bool {
+        self.is_failing
+    }
+}
+
 /// Frees the volumes that are written, and wakes the task for the others. Called after Raft's events, and by the
 /// cron task.
 pub(crate) fn plan(core: &mut Core) {

@@ -56,6 +56,7 @@ pub(crate) use crate::ledger::calls::{
     check as check_ledger_keys, end_recall, is_ahead_of_log, log_missing_route,
     may_hold as may_wait_for_ledger, name_sender, wait_for_moment,
 };
+pub(crate) use crate::ledger::journals::holds as waits_for_journals;
 pub(crate) use crate::ledger::recall::{
     holds as waits_for_entries, holds_after as waits_for_entries_after,
 };

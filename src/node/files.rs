@@ -34,7 +34,7 @@ use inputs::{Declare, Fetched};
 
 /// How often a failed write of the lent password is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// How many commands read volumes at a time, each on a thread.
+/// How many reads use volumes at a time, each on a thread, and how many writes.
 const VOLUME_READERS_MAX: usize = 2;
 
 /// Rewrites the configuration file.
@@ -51,8 +51,10 @@ pub(crate) struct Files {
     pub(crate) rewrite: Rewrite,
     /// The sessions that have sent an administrator's command.
     fetched: BTreeMap<SessionId, Fetched>,
-    /// One for each command that may read a ledger's volumes now.
+    /// One for each read that may use a ledger's volumes now.
     pub(crate) seats: Arc<Semaphore>,
+    /// The same for writes, so that a refund never waits behind reports.
+    pub(crate) writers_seats: Arc<Semaphore>,
 }
 
 impl Files {
@@ -66,6 +68,7 @@ impl Files {
             rewrite: |_, _, _| Err(io::Error::other("the node does not serve yet")),
             fetched: BTreeMap::new(),
             seats: Arc::new(Semaphore::new(VOLUME_READERS_MAX)),
+            writers_seats: Arc::new(Semaphore::new(VOLUME_READERS_MAX)),
         }
     }
 

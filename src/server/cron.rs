@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::client::audit::failures;
-use crate::ledger::{alarm, volumes};
+use crate::ledger::{alarm, journals, volumes};
 use crate::migration::state::{source, uploads};
 use crate::monitoring::catalog::Warnings;
 use crate::node::connection::idle;
@@ -94,6 +94,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     leadership::transfer_if_disk_is_bad(&mut core.group, core.config.laggards.leader_sync_max);
     snapshot::shut_down_if_isolated(core);
     expiry::expire_due(core);
+    journals::limit_sum(core);
     alarm::check_some(core);
     wake_timed_waiters(core);
     uploads::drop_abandoned(core);

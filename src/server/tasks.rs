@@ -10,7 +10,7 @@ use tokio::task::{JoinHandle, LocalSet};
 use super::start::Claim;
 use super::{check_config, cron, self_repair};
 use crate::commands::file_inputs;
-use crate::ledger::volumes;
+use crate::ledger::{indexes, volumes};
 use crate::migration::import::{self, primary};
 use crate::migration::{export, migrate, requests};
 use crate::node::core::Shared;
@@ -107,6 +107,7 @@ pub(super) fn spawn_node_tasks(
     timed::spawn(shared, "snapshot", snapshot::run_results);
     timed::spawn(shared, "snapshot", volumes::run);
     timed::spawn(shared, "log-check", volumes::repair::run);
+    timed::spawn(shared, "snapshot", indexes::run);
     timed::spawn(shared, "busy-script", suspended::run);
     timed::spawn(shared, "history", history::run_purges);
     timed::spawn(shared, "log-check", disk_check::run);

@@ -4,6 +4,7 @@
 //! or if the next one may. [`Store`] writes and collects by that rule, and `files` has the steps on a folder.
 
 pub(crate) mod files;
+pub(crate) mod indexes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -19,6 +20,7 @@ use holdfast_wal::RemovedFile;
 
 use crate::platform::allocator;
 use crate::platform::anchor::Anchor;
+use indexes::Indexes;
 
 /// The collector lets the writers in after this many files.
 const REMOVED_AT_ONCE_MAX: usize = 64;
@@ -67,6 +69,11 @@ impl Store {
 
     pub(crate) fn folder(&self) -> &Folder {
         &self.0.folder
+    }
+
+    /// What a search reads.
+    pub(crate) fn indexes(&self) -> Indexes {
+        Indexes::of_directory(&self.0.dir)
     }
 
     /// The size of these volumes' files, as they were last seen.
@@ -171,6 +178,8 @@ impl Store {
             let unnamed = self.unnamed()?;
             let unnamed = &unnamed[..unnamed.len().min(REMOVED_AT_ONCE_MAX)];
             if unnamed.is_empty() {
+                drop(held);
+                self.indexes().collect();
                 return Ok(());
             }
             let removed = files::unlink(self.folder(), unnamed)?;

@@ -6,6 +6,7 @@ mod blocks;
 mod gaps;
 mod guard;
 mod history;
+mod indexes;
 mod moments;
 mod replication;
 mod shortages;

@@ -24,7 +24,7 @@ pub use keys::{
     later_ids_key, owner_of, staged_key,
 };
 pub use store::{inspect, warm};
-pub use upkeep::{damage, is_upkeep_due, take_upkeep_step};
+pub use upkeep::{damage, is_upkeep_due, shrink_largest_journal, take_upkeep_step};
 pub(crate) use values::{due_of, text_of};
 pub use whole::{is_arriving, is_head};
 

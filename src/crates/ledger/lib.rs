@@ -26,7 +26,9 @@ pub mod rules;
 mod tests;
 
 pub use booking::update::{Action, Edit, Edits, Store, Update, Write};
-pub use books::entries::{AllEntries, EntryReader, Job, ReadError, Recall};
+pub use books::entries::{
+    AllEntries, EntryReader, Job, JournalIndex, ReadError, Recall, VolumeList,
+};
 pub use books::routes::Routes;
 pub use books::seals::{Seal, seals_in};
 pub use books::source::{ClockStep, Environment, Journal, Limits, ReadOrder, Source, Table, Unfit};

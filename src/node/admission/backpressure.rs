@@ -60,6 +60,10 @@ pub(crate) fn before_execution(
     if needs_lease && core.group.replication().awaits_lease() {
         return Some(Wait::Lease);
     }
+    let lacks_memory = session.usage.reached_memory_limit.get().is_some();
+    if lacks_memory && features::waits_for_journals(core, session, call) {
+        return Some(Wait::Capacity);
+    }
     let is_for_ledger = features::may_wait_for_ledger(session, call);
     if is_for_ledger && let Some(wait) = features::wait_for_moment(core, session, call) {
         return Some(wait);

@@ -91,7 +91,7 @@ pub(crate) fn is_repeatable(group: &RaftGroup, command: &Registered) -> bool {
 }
 
 /// Whether a command line runs a script that will probably change a ledger.
-pub(super) fn may_pay(
+pub(crate) fn may_pay(
     core: &Core,
     database: DatabaseIndex,
     command: &Registered,

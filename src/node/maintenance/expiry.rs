@@ -185,17 +185,27 @@ fn expire_in_steps(core: &mut Core, mut count_max: usize, time: Duration) {
     core.stats.expiry_took += clock::elapsed(began);
 }
 
-/// Releases an expired hold or forgets old ids, and returns whether a ledger was due. That adds to
-/// the data as a client's write does, so it neither uses the log's reserve nor enters a frozen slot.
+/// Releases an expired hold or forgets old ids, and returns whether a ledger was due.
 fn take_ledger_step(core: &mut Core) -> bool {
-    if !ledger::is_upkeep_due(core.group.keyspace()) || !core.may_log_in_background(Space::Ordinary)
-    {
+    ledger::is_upkeep_due(core.group.keyspace())
+        && log_ledger_step(core, |engine, is_writable| {
+            ledger::take_upkeep_step(engine, is_writable)
+        })
+}
+
+/// Runs a step of a ledger's upkeep, if this node may now. That adds to the data as a client's write does, so it neither
+/// uses the log's reserve nor enters a frozen slot.
+pub(crate) fn log_ledger_step(
+    core: &mut Core,
+    step: impl FnOnce(&mut Engine<'_>, &dyn Fn(u16) -> bool) -> bool,
+) -> bool {
+    if !core.may_log_in_background(Space::Ordinary) {
         return false;
     }
     let frozen = features::frozen_slots(core);
     let is_writable = |slot| frozen.as_ref().is_none_or(|it| !it.contains(&slot));
     core.clients.replicas_mut().set_grouping(Grouping::Atomic);
-    let was_due = ledger::take_upkeep_step(&mut core.group.engine(), is_writable);
+    let was_due = step(&mut core.group.engine(), &is_writable);
     completion::propagate(core);
     core.clients.replicas_mut().set_grouping(Grouping::Separate);
     was_due

@@ -19,7 +19,7 @@ use crate::platform::allocator;
 use crate::storage::snapshot::files::{self, remove_if_exists};
 
 /// A file is synced at this interval, because a sync of the log waits behind pending writes to the same disk.
-const SYNC_INTERVAL_BYTES: usize = 1 << 20;
+pub(super) const SYNC_INTERVAL_BYTES: usize = 1 << 20;
 /// The extension of a file that is being written or received.
 const UNFINISHED: &str = "tmp";
 

@@ -66,6 +66,32 @@ fn a_script_pays_above_maxmemory_only_if_it_could_write_there() {
 }
 
 #[test]
+fn journals_make_room_for_payments_under_either_limit() {
+    for limit in ["maxmemory ", "holdfast-maxmemory-users \"default "] {
+        let node = Node::start();
+        let (mut client, memo) = (node.client(), "m".repeat(1000));
+        for ledger in 0..4 {
+            client.ask(&format!("LEDGER.OPEN {ledger} a EUR OVERDRAFT UNLIMITED"));
+            client.ask(&format!("LEDGER.OPEN {ledger} b EUR"));
+        }
+        let bytes = client.info("used_memory") + (3 << 20);
+        let end = if limit.contains('"') { "\"" } else { "" };
+        expect(
+            &mut client,
+            &[(&format!("CONFIG SET {limit}{bytes}{end}"), "OK")],
+        );
+        for round in 0..80 {
+            let pay = |it| format!("LEDGER.TRANSFER {} {round}-{it} a b 1 MEMO {memo}", it % 4);
+            client.tell(&Vec::from_iter((0..100).map(pay)).join("\r\n"));
+            for reply in (0..100).map(|_| client.next()) {
+                assert!(!reply.contains("OOM"), "{limit} {round}: {reply}");
+            }
+        }
+        expect(&mut client, &[("LEDGER.BALANCE 3 b", "2000.00")]);
+    }
+}
+
+#[test]
 fn a_user_above_its_own_limit_can_only_repeat_a_payment() {
     let node = Node::start();
     let (mut admin, mut shop) = (node.client(), node.client());

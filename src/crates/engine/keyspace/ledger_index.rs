@@ -3,11 +3,12 @@
 //!
 //! It may also list a head that was overwritten by another value.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use holdfast_ledger::Due;
+use holdfast_ledger::{Due, JournalIndex};
 
 use super::counts::SlotCounts;
 use super::{Counts, DatabaseIndex, Key, Keyspace, Part};
@@ -26,6 +27,8 @@ pub(super) struct LedgerIndex {
     by_name: BTreeMap<Arc<[u8]>, Times>,
     /// One for each of the [`Times`].
     queues: [BTreeSet<(i64, Arc<[u8]>)>; 4],
+    /// The sum of the sizes in the last queue.
+    journal_bytes: u64,
     /// The ledgers that have a key other than a head.
     owners: BTreeMap<Box<[u8]>, Owner>,
     /// The listed heads and those other keys. Most databases never have one.
@@ -39,6 +42,7 @@ struct Owner {
     keys_count: usize,
     /// What a call on this node has found wrong inside one of the keys. It ends with them.
     damage: Option<String>,
+    journal_index: OnceCell<JournalIndex>,
 }
 
 impl LedgerIndex {
@@ -97,6 +101,9 @@ impl LedgerIndex {
             return;
         }
         let before = known.map(|it| *it.1).unwrap_or_default();
+        let size_of = |times: Times| times[3].map_or(0, i64::unsigned_abs);
+        let others_bytes = self.journal_bytes.wrapping_sub(size_of(before));
+        self.journal_bytes = others_bytes.wrapping_add(size_of(times));
         let name = known.map_or_else(|| name.into(), |it| Arc::clone(it.0));
         for ((queue, before_ms), due_ms) in self.queues.iter_mut().zip(before).zip(times) {
             if let Some(ms) = before_ms {
@@ -120,6 +127,7 @@ impl LedgerIndex {
     /// Adds the index of other keys.
     pub(super) fn merge(&mut self, mut other: Self) {
         self.by_name.append(&mut other.by_name);
+        self.journal_bytes = self.journal_bytes.wrapping_add(other.journal_bytes);
         self.volume_lists.append(&mut other.volume_lists);
         for (own, theirs) in self.queues.iter_mut().zip(&mut other.queues) {
             own.append(theirs);
@@ -202,6 +210,12 @@ impl Keyspace {
         owner.damage.as_deref()
     }
 
+    /// It lasts as long as the ledger's keys.
+    pub(crate) fn journal_index(&self, database: DatabaseIndex, name: &[u8]) -> JournalIndex {
+        let owner = self.database(database).ledgers.owners.get(name);
+        owner.map_or_default(|it| it.journal_index.get_or_init(JournalIndex::default).clone())
+    }
+
     /// The keys that may list volumes, in any database.
     pub fn volume_lists(&self) -> impl Iterator<Item = (DatabaseIndex, &[u8])> {
         let databases = (0..).map(DatabaseIndex).zip(&self.databases);
@@ -231,14 +245,39 @@ impl Keyspace {
         })
     }
 
-    /// Indexes a ledger by its head again, but not as due before [`RETRY_MS`] have passed.
-    pub(crate) fn postpone_ledger(&mut self, database: DatabaseIndex, name: &[u8]) {
+    /// About what all journals take in memory, except for those that are postponed.
+    pub fn journal_bytes(&self) -> u64 {
+        let sizes = self.databases.iter().map(|it| it.ledgers.journal_bytes);
+        sizes.fold(0, u64::saturating_add)
+    }
+
+    /// The largest of those: a little less than its size, and its ledger.
+    pub(crate) fn largest_journal(&self) -> Option<(u64, DatabaseIndex, &[u8])> {
+        let largest_in = |database| {
+            let (size, name) = self.database(database).ledgers.queues[3].first()?;
+            Some((size.unsigned_abs(), database, &**name))
+        };
+        let databases = (0..self.served_databases_count()).map(DatabaseIndex);
+        databases.filter_map(largest_in).max_by_key(|it| it.0)
+    }
+
+    /// Indexes a ledger by its head again, but not as due before [`RETRY_MS`] have passed. Until then, a journal of
+    /// `full_bytes` or more is left out.
+    pub(crate) fn postpone_ledger(
+        &mut self,
+        database: DatabaseIndex,
+        name: &[u8],
+        full_bytes: u64,
+    ) {
         let head = self.stored(database, self.key(name));
         let Some(mut times) = head.and_then(|it| due_of(it.value())).map(times_of) else {
             return self.database_mut(database).ledgers.forget(name);
         };
         let limits = self.ledger_limits();
-        if times[3].take_if(|size| *size <= limits[3]).is_some() {
+        if times[3]
+            .take_if(|size| size.unsigned_abs() >= full_bytes)
+            .is_some()
+        {
             times[2] = Some(0);
         }
         for (time, limit) in times[..3].iter_mut().zip(limits) {

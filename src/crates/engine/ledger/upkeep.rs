@@ -13,6 +13,9 @@ use crate::execute::{Engine, Handler};
 use crate::hashing::hash_slot;
 use crate::keyspace::{DatabaseIndex, Keyspace};
 
+/// A smaller journal would free too little to be worth a file.
+const SHRUNK_BYTES_MIN: u64 = 16 << 10;
+
 /// Whether some ledger may need a step.
 #[must_use]
 pub fn is_upkeep_due(keyspace: &Keyspace) -> bool {
@@ -25,16 +28,30 @@ pub fn take_upkeep_step(engine: &mut Engine<'_>, is_writable: impl Fn(u16) -> bo
     let Some((database, name)) = engine.keyspace.first_due_ledger() else {
         return false;
     };
-    let name = name.to_vec();
-    let (handler, reply) = (Handler::Write(step), &mut Reply::new(Protocol::Resp2));
-    let has_changed = is_writable(hash_slot(&name))
-        && engine
-            .execute(handler, &[&name], 0, database, Caller::default(), reply)
-            .changed;
-    if !has_changed {
-        engine.keyspace.postpone_ledger(database, &name);
+    let (name, full_bytes) = (name.to_vec(), engine.keyspace.options.ledger.journal_bytes);
+    if !(is_writable(hash_slot(&name)) && run(engine, database, &name, Handler::Write(step))) {
+        engine.keyspace.postpone_ledger(database, &name, full_bytes);
     }
     true
+}
+
+/// Closes half of the largest journal that can spare it, however much that may hold. Returns whether there was one.
+pub fn shrink_largest_journal(engine: &mut Engine<'_>, is_writable: impl Fn(u16) -> bool) -> bool {
+    while let Some((SHRUNK_BYTES_MIN.., database, name)) = engine.keyspace.largest_journal() {
+        let name = name.to_vec();
+        if is_writable(hash_slot(&name)) && run(engine, database, &name, Handler::Write(shrink)) {
+            return true;
+        }
+        engine.keyspace.postpone_ledger(database, &name, 0);
+    }
+    false
+}
+
+/// Returns whether the ledger has changed.
+fn run(engine: &mut Engine<'_>, database: DatabaseIndex, name: &[u8], handler: Handler) -> bool {
+    let (caller, reply) = (Caller::default(), &mut Reply::new(Protocol::Resp2));
+    let outcome = engine.execute(handler, &[name], 0, database, caller, reply);
+    outcome.changed
 }
 
 /// Why the keys of a ledger do not belong together. It takes constant time.
@@ -61,4 +78,12 @@ fn step(
     _: &mut Reply,
 ) -> Result<(), CommandError> {
     Ok(store::run(context, args.next()?, upkeep::step)?)
+}
+
+fn shrink(
+    context: &mut WriteContext<'_>,
+    args: &mut Args<'_>,
+    _: &mut Reply,
+) -> Result<(), CommandError> {
+    Ok(store::run(context, args.next()?, upkeep::shrink)?)
 }

@@ -3,15 +3,15 @@
 use std::vec;
 
 use holdfast_formats::rdb::StreamId;
-use holdfast_ledger::Part;
 use holdfast_ledger::volume::{Listed, Volume, VolumeName};
+use holdfast_ledger::{Part, VolumeList};
 
 use super::keys::Name;
 use crate::keyspace::{DatabaseIndex, Keyspace};
 use crate::value::{Collection as _, Value, ValueRef};
 use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
-use crate::values::sorted_set::SortedSet;
+use crate::values::sorted_set::{SortedSet, SortedSetRef};
 
 /// The volumes that any key lists, even one that is staged for a slot move or a restore. Sorted.
 #[must_use]
@@ -82,6 +82,15 @@ pub fn toggle_in(list: &mut Value, listed: Listed, encodings: &Encodings) {
     {
         set.insert(&listed.toggled().member(), score, encodings);
     }
+}
+
+/// A copy of a list, for another thread.
+pub(super) fn share(value: Option<ValueRef<'_>>) -> VolumeList {
+    let list = value.and_then(SortedSet::of);
+    let list = list.map_or_else(SortedSet::new, SortedSetRef::to_value);
+    VolumeList::new(list.as_ref().len(), move |at| {
+        Listed::parse(list.as_ref().at_rank(at)?)
+    })
 }
 
 fn required(listed: impl Iterator<Item = Listed>) -> impl Iterator<Item = Volume> {

@@ -4,16 +4,20 @@
 //! nothing. So before the server runs it, the command is prepared: each miss becomes a question, which another thread
 //! answers with an [`EntryReader`]. A script cannot wait for that.
 
+mod journal_index;
 mod reader;
 mod recall;
 mod search;
+mod volume_list;
 
 use holdfast_formats::rdb::StreamId;
 
+pub use journal_index::JournalIndex;
 pub use reader::{EntryReader, ReadError};
 pub(crate) use recall::Question;
 pub use recall::{Job, Recall};
 pub(crate) use search::Search;
+pub use volume_list::VolumeList;
 
 use crate::books::source::{Journal, ReadOrder, Table};
 use crate::books::{Books, broken};
@@ -85,8 +89,13 @@ impl<'a, 'k> AllEntries<'a, 'k> {
 
     /// The last entry and the count of half of what the journal may hold, if it holds more and its consumers can spare them.
     pub(crate) fn due_to_close(&self) -> Option<(StreamId, u64)> {
+        self.closable(self.books.limits().journal_bytes)
+    }
+
+    /// The same for any limit.
+    pub(crate) fn closable(&self, limit_bytes: u64) -> Option<(StreamId, u64)> {
         let (journal, bytes) = (self.journal, self.books.head.journal.bytes);
-        let limit_bytes = Some(self.books.limits().journal_bytes).filter(|&it| it <= bytes)?;
+        (1..=bytes).contains(&limit_bytes).then_some(())?;
         let share = u128::from((limit_bytes / 2).min(VOLUME_BYTES_MAX));
         let count = (u128::from(journal.entries_count()) * share / u128::from(bytes)).max(1) as u64;
         let held_from = journal
@@ -120,25 +129,32 @@ impl<'a, 'k> AllEntries<'a, 'k> {
         }
     }
 
-    /// The entries that a search finds, newest first, and whether it has all that it wants.
+    /// The entries that a search finds, newest first, and why it may lack older ones.
     pub(crate) fn search(
         &self,
         search: &Search,
-    ) -> Result<(Vec<Stored<'static>>, bool), LedgerError> {
+    ) -> Result<(Vec<Stored<'static>>, Option<LedgerError>), LedgerError> {
         let is_small = self.volumes.is_none() && self.journal.entries_count() <= SEARCHED_LEN_MAX;
         let earlier = match is_small {
-            true => Some((StreamId::MIN, Vec::new())),
+            true => Some((StreamId::MIN, (Vec::new(), None))),
             false => self.recalled(|it| Some((it.through.0, it.searches.get(search)?.clone()))),
         };
         let earlier = earlier.ok_or(LedgerError::OnDisk);
-        let (through, earlier) = self.or_ask(earlier, || Question::Search(search.clone()))?;
+        let (through, (earlier, problem)) =
+            self.or_ask(earlier, || Question::Search(search.clone()))?;
         let mut hits = Hits::of(search);
         for entries in self.in_memory() {
-            hits.scan(entries, through.next().unwrap_or(StreamId::MAX));
+            hits.scan(
+                entries,
+                (through.next().unwrap_or(StreamId::MAX), StreamId::MAX),
+            );
         }
         earlier.into_iter().for_each(|it| hits.offer(it));
-        let is_complete = hits.is_complete() || self.missing_count() == 0;
-        Ok((hits.found, is_complete))
+        let is_archived = search.reaches_old_entries() && self.missing_count() > 0;
+        let obstacle = problem.map(LedgerError::Unreadable);
+        let obstacle = obstacle.or(is_archived.then_some(LedgerError::Archived));
+        let obstacle = obstacle.filter(|_| !hits.is_complete());
+        Ok((hits.found, obstacle))
     }
 
     /// A block of the entries that follow an id. It is empty at the end.

@@ -84,7 +84,7 @@ impl<'a> Books<'a> {
     fn recalled_record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
         let key = id::key_of(id.field());
         match AllEntries::of(self)?.search(&Search::Id(key.to_vec()))? {
-            (_, false) => Err(LedgerError::Archived),
+            (_, Some(obstacle)) => Err(obstacle),
             (entries, _) if entries.is_empty() => Ok(None),
             (entries, _) => record_of(&key, &entries).map(Some).ok_or_else(edited),
         }
@@ -134,13 +134,13 @@ impl<'a> Books<'a> {
         count: usize,
     ) -> Result<(Option<StreamId>, Vec<Vec<u8>>), LedgerError> {
         let search = Search::Reference(reference.to_vec(), last, count + 1);
-        let (entries, is_complete) = AllEntries::of(self)?.search(&search)?;
+        let (entries, obstacle) = AllEntries::of(self)?.search(&search)?;
         let next = match entries.get(count) {
-            None if !is_complete => entries.last().and_then(|it| it.id.previous()),
+            None if obstacle.is_some() => entries.last().and_then(|it| it.id.previous()),
             next => next.map(|it| it.id),
         };
-        if next.is_none() && !is_complete {
-            return Err(LedgerError::Archived);
+        if let (None, Some(obstacle)) = (next, obstacle) {
+            return Err(obstacle);
         }
         if entries.is_empty() && last == StreamId::MAX && spelling::is_padded_value(reference) {
             return Err(LedgerError::Padded("reference"));

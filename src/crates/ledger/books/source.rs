@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
 
-use crate::books::entries::Recall;
+use crate::books::entries::{JournalIndex, Recall, VolumeList};
 use crate::books::unwritten::UnwrittenVolumes;
 use crate::format::journal::Stored;
 use crate::format::occasion::Occasion;
@@ -22,6 +22,10 @@ pub trait Source {
     fn journal(&self) -> Result<&dyn Journal, Unfit>;
     /// One of its other parts.
     fn table(&self, part: Part) -> Result<&dyn Table, Unfit>;
+    /// The index that this node keeps of its journal, or else a new one.
+    fn journal_index(&self) -> JournalIndex;
+    /// A copy of its list of volumes.
+    fn volume_list(&self) -> VolumeList;
     /// Whether anything is in the place of a part. It is asked of any name, however long, so it should keep nothing.
     fn has(&self, part: Part) -> bool;
     /// What else a call depends on.

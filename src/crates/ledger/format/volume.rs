@@ -8,6 +8,7 @@
 //! first of them. A volume of which no copy is left stays listed, as a *gap*.
 
 mod file;
+mod merged;
 
 use std::fmt;
 use std::str::FromStr;
@@ -16,8 +17,10 @@ use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
 use twox_hash::XxHash3_128;
 
-pub(crate) use file::VolumeFile;
 pub use file::{Builder, Bytes, Files, in_memory, verify};
+pub(crate) use file::{VolumeFile, damaged, short_hash_of};
+pub use merged::{IndexName, Merge};
+pub(crate) use merged::{MergedIndex, Rows};
 
 /// The command and effect that brings a volume from outside: `LEDGER.VOLUME ledger file`.
 pub const COMMAND: &[u8] = b"LEDGER.VOLUME";

@@ -28,6 +28,14 @@ pub fn step(books: &Books<'_>, update: &mut Update) -> Result<(), LedgerError> {
     booking::book(books, update, &fact)
 }
 
+/// Closes half of the journal to make room in memory, unless its consumers need those entries.
+pub fn shrink(books: &Books<'_>, update: &mut Update) -> Result<(), LedgerError> {
+    match AllEntries::of(books)?.closable(books.head.journal.bytes) {
+        Some((last, count)) => booking::book(books, update, &Fact::Close(last, count)),
+        None => Ok(()),
+    }
+}
+
 /// What has to be booked before an update.
 pub(crate) fn before(books: &Books<'_>, update: &Update) -> Option<Fact<'static>> {
     if books.head.is_old() {

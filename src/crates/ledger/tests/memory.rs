@@ -124,6 +124,17 @@ impl Source for &Memory {
         Ok(self.state.tables.get(&part).ok_or(Unfit::Missing)?)
     }
 
+    fn journal_index(&self) -> crate::JournalIndex {
+        crate::JournalIndex::default()
+    }
+
+    fn volume_list(&self) -> crate::VolumeList {
+        let table = self.table(Part::Volumes).ok();
+        let members = (0..).map_while(|at| table?.at_rank(at));
+        let volumes = Vec::from_iter(members.map(crate::volume::Listed::parse));
+        crate::VolumeList::new(volumes.len(), move |at| *volumes.get(at)?)
+    }
+
     fn has(&self, part: Part) -> bool {
         self.state.tables.contains_key(&part)
     }

@@ -26,7 +26,7 @@ pub(super) const GET: Command<Handler> = Command::read("ledger.get", Group::Modu
     .fast()
     .doc(
         "0.7.0",
-        "O(1), or for a forgotten id O(N) with N volumes",
+        "O(1), or for a forgotten id O(log N) with N volumes",
         "Returns what became of an id.",
         &[LEDGER, ID],
     );
@@ -35,7 +35,7 @@ pub(super) const FIND: Command<Handler> = Command::read("ledger.find", Group::Mo
     .arity(AtLeast(3))
     .doc(
         "0.8.0",
-        "O(N + M) with N volumes and M entries in memory",
+        "O(log N + M) with N volumes and M ids returned",
         "Returns a page of the ids with a reference, newest first.",
         &[
             LEDGER,

@@ -6,6 +6,7 @@ mod damage;
 mod guard;
 mod history;
 mod holds;
+mod indexes;
 mod old_data;
 mod parcels;
 mod reversals;

@@ -1,7 +1,8 @@
 //! `Reading`: the keyspace as the source of one ledger.
 
 use holdfast_ledger::{
-    ClockStep, Environment, Journal, Level, Occasion, Part, Source, Table, Unfit, is_head,
+    ClockStep, Environment, Journal, JournalIndex, Level, Occasion, Part, Source, Table, Unfit,
+    VolumeList, is_head,
 };
 
 use super::Keys;
@@ -9,6 +10,7 @@ use crate::clock::{self, ClockRecord};
 use crate::context::ReadContext;
 use crate::keyspace::{DatabaseIndex, Entry, EvictionPolicy, Keyspace};
 use crate::ledger::values::text_of;
+use crate::ledger::volumes;
 use crate::level::FormatLevel;
 use crate::pattern;
 use crate::value::{Collection as _, ValueRef};
@@ -69,6 +71,14 @@ impl Source for Reading<'_> {
             (ValueRef::SortedSet(_), true) | (ValueRef::Hash(_), false) => Ok(entry),
             _ => Err(Unfit::OtherType),
         }
+    }
+
+    fn journal_index(&self) -> JournalIndex {
+        self.keyspace.journal_index(self.database, &self.keys.name)
+    }
+
+    fn volume_list(&self) -> VolumeList {
+        volumes::share(self.part(Part::Volumes).ok().map(Entry::value))
     }
 
     fn has(&self, part: Part) -> bool {

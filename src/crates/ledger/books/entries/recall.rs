@@ -7,8 +7,8 @@ use std::fmt::Debug;
 
 use holdfast_formats::rdb::StreamId;
 
-use super::reader::{EntryReader, ReadError};
-use super::search::Search;
+use super::reader::{EntryReader, ReadError, Reading};
+use super::search::{Hits, Search};
 use crate::books::Books;
 use crate::books::statement::{Query, Trace};
 use crate::books::unwritten::Pin;
@@ -57,7 +57,8 @@ pub(super) struct Findings {
     pub(super) through: (StreamId, u64),
     /// `None` if there is no such entry.
     pub(super) entries: BTreeMap<StreamId, Option<Stored<'static>>>,
-    pub(super) searches: BTreeMap<Search, Vec<Stored<'static>>>,
+    /// With the reason if a search has stopped early.
+    pub(super) searches: BTreeMap<Search, (Vec<Stored<'static>>, Option<String>)>,
     pub(super) blocks: BTreeMap<StreamId, Vec<u8>>,
     /// Why a question has no answer.
     pub(super) failure: Option<String>,
@@ -96,7 +97,8 @@ impl Recall {
             *has_run = true;
         }
         let mut unreadable = Vec::new();
-        for (mut reader, questions) in std::mem::take(&mut self.questions) {
+        for (reader, questions) in std::mem::take(&mut self.questions) {
+            let mut reading = Reading::of(&reader, files);
             let mut findings = Findings {
                 through: reader.end,
                 ..Findings::default()
@@ -107,7 +109,7 @@ impl Recall {
                         "a transaction reads at most {} MiB of old entries",
                         BYTES_MAX >> 20
                     ));
-                } else if let Err(error) = findings.answer(question, &mut reader, files) {
+                } else if let Err(error) = findings.answer(question, &mut reading) {
                     findings.failure = Some(error.to_string());
                     unreadable.push(error.name);
                 }
@@ -128,21 +130,16 @@ impl Recall {
         }
         self.pin
             .get_or_insert_with(|| books.environment.unwritten.pin());
-        let reader = EntryReader::of(books).map(|it| (it, vec![question()]));
+        let reader = EntryReader::lazy(books).map(|it| (it, vec![question()]));
         self.questions.extend(reader);
     }
 }
 
 impl Findings {
-    fn answer(
-        &mut self,
-        question: Question,
-        reader: &mut EntryReader,
-        files: &dyn Files,
-    ) -> Result<(), ReadError> {
+    fn answer(&mut self, question: Question, reading: &mut Reading<'_>) -> Result<(), ReadError> {
         let mut failure = None;
         // The command meets any other error of a walk again.
-        let mut entry = |id| match self.entry(id, reader, files) {
+        let mut entry = |id| match self.entry(id, reading) {
             Ok(found) => found.ok_or(LedgerError::Archived),
             Err(error) => {
                 failure = Some(error);
@@ -154,15 +151,17 @@ impl Findings {
             Question::Balance(trace, ms) => drop(trace.balance_at(ms, &mut entry)),
             Question::Page(trace, query) => drop(trace.page(query, &mut entry)),
             Question::Search(search) => {
-                let found = reader.search(&search, files)?;
+                let mut hits = Hits::of(&search);
+                failure = reading.search(&search, &mut hits).err();
+                let (found, problem) = (hits.found, failure.as_ref().map(ReadError::to_string));
                 for it in &found {
                     self.bytes += 2 * it.bytes.len();
                     self.entries.insert(it.id, Some(it.clone()));
                 }
-                self.searches.insert(search, found);
+                self.searches.insert(search, (found, problem));
             }
             Question::Block(after) => {
-                let block = reader.block_after(after, files)?;
+                let block = reading.block_after(after)?;
                 self.bytes += block.len();
                 self.blocks.insert(after, block);
             }
@@ -173,13 +172,12 @@ impl Findings {
     fn entry(
         &mut self,
         id: StreamId,
-        reader: &mut EntryReader,
-        files: &dyn Files,
+        reading: &mut Reading<'_>,
     ) -> Result<Option<Stored<'static>>, ReadError> {
         if let Some(known) = self.entries.get(&id) {
             return Ok(known.clone());
         }
-        let found = reader.entry(id, files)?;
+        let found = reading.entry(id)?;
         self.bytes += found.as_ref().map_or(0, |it| it.bytes.len());
         self.entries.insert(id, found.clone());
         Ok(found)

@@ -1,5 +1,8 @@
 //! What is searched for in a ledger's entries, from the newest one back.
 
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
 use holdfast_formats::rdb::StreamId;
 
 use crate::books::source::{Journal, ReadOrder};
@@ -19,8 +22,23 @@ impl Search {
     pub(super) fn names(&self) -> Vec<Vec<u8>> {
         match self {
             Self::Id(key) => vec![key.clone()],
-            Self::Reference(reference, ..) => spelling::common(reference),
+            Self::Reference(reference, ..) => {
+                Vec::from_iter(BTreeSet::from_iter(spelling::common(reference)))
+            }
         }
+    }
+
+    /// What the index of a journal may have.
+    pub(super) fn key(&self) -> Cow<'_, [u8]> {
+        match self {
+            Self::Id(key) => key.into(),
+            Self::Reference(reference, ..) => spelling::bytes_of(reference),
+        }
+    }
+
+    /// Whether an entry of release 0.7.0 can be a hit. They have no reference.
+    pub(super) const fn reaches_old_entries(&self) -> bool {
+        matches!(self, Self::Id(_))
     }
 
     /// No later entry is wanted.
@@ -60,9 +78,13 @@ impl<'s> Hits<'s> {
         }
     }
 
-    /// Offers the entries of a journal back to an id.
-    pub(super) fn scan(&mut self, entries: &dyn Journal, oldest: StreamId) {
-        for entry in entries.entries(oldest, self.search.last(), ReadOrder::NewestFirst) {
+    /// Offers the entries of a journal in a range of ids, which includes both ends.
+    pub(super) fn scan(&mut self, entries: &dyn Journal, (oldest, newest): (StreamId, StreamId)) {
+        let newest = newest.min(self.search.last());
+        if self.is_complete() || newest < oldest {
+            return;
+        }
+        for entry in entries.entries(oldest, newest, ReadOrder::NewestFirst) {
             if self.is_complete() {
                 return;
             }

@@ -4,13 +4,14 @@
 //! have an id or a reference, and are found by its hash. The checksum of a page covers the header and the page's
 //! rows too, so a read needs nothing but them. See "Volumes" in `docs/internals/formats.md`.
 
+use std::cell::OnceCell;
 use std::io;
 
 use holdfast_formats::rdb::StreamId;
 use twox_hash::XxHash3_64;
 use zstd::bulk::{Compressor, Decompressor};
 
-use super::{Volume, VolumeName};
+use super::{IndexName, Volume, VolumeName};
 use crate::format::codec::{Reader, Writer};
 use crate::format::journal::{BlockWriter, Names, Stored, entries_in};
 use crate::format::spelling;
@@ -20,10 +21,10 @@ const MAGIC: &[u8; 8] = b"HFVOLUM\x01";
 const HEADER_BYTES: usize = MAGIC.len() + Volume::BYTES + 16;
 /// The id of a page's first entry, and where the page starts.
 const ROW_BYTES: usize = 24;
-/// A page ends with the entry that takes it to this size. Each line of a statement decompresses one.
+/// A page ends with the entry that takes it to this size. A line of a statement may decompress one.
 const PAGE_BYTES: usize = 8 << 10;
 /// No entry is nearly as large.
-const PAGE_BYTES_MAX: usize = 64 << 20;
+pub(super) const PAGE_BYTES_MAX: usize = 64 << 20;
 const NAMES_PER_INDEX_PAGE: usize = 128;
 const COMPRESSION_LEVEL: i32 = 1;
 
@@ -163,7 +164,12 @@ fn hash_of(name: &[u8]) -> u64 {
     XxHash3_64::oneshot(name)
 }
 
-fn checksum(header: &[u8], number: u64, rows: &[u8], body: &[u8]) -> u64 {
+/// What an index keeps of a name.
+pub(crate) fn short_hash_of(name: &[u8]) -> u32 {
+    hash_of(name) as u32
+}
+
+pub(super) fn checksum(header: &[u8], number: u64, rows: &[u8], body: &[u8]) -> u64 {
     let add = |seed, bytes| XxHash3_64::oneshot_with_seed(seed, bytes);
     [header, rows, body].into_iter().fold(number, add)
 }
@@ -202,6 +208,14 @@ pub trait Files {
     /// # Errors
     /// It is missing or unreadable.
     fn open(&self, name: VolumeName) -> io::Result<Bytes<'_>>;
+
+    /// Opens a merged index. Without one, a search reads each of its volumes.
+    fn open_index(&self, _: IndexName) -> Option<Bytes<'_>> {
+        None
+    }
+
+    /// Removes a merged index that is damaged or no longer needed.
+    fn discard_index(&self, _: IndexName) {}
 }
 
 /// A file that is in memory.
@@ -219,6 +233,8 @@ pub(crate) struct VolumeFile<'a> {
     volume: Volume,
     pub(crate) entry_pages_count: u64,
     index_pages_count: u64,
+    /// The rows of the entry pages, once a bisection has needed them.
+    table: OnceCell<Vec<[u8; ROW_BYTES]>>,
 }
 
 impl<'a> VolumeFile<'a> {
@@ -244,15 +260,16 @@ impl<'a> VolumeFile<'a> {
             volume,
             entry_pages_count,
             index_pages_count,
+            table: OnceCell::new(),
         })
     }
 
     /// The entry page whose range has an id, or the first one.
     pub(crate) fn page_of(&self, id: StreamId) -> io::Result<u64> {
-        let (mut low, mut high) = (0, self.entry_pages_count);
+        let (table, mut low, mut high) = (self.table()?, 0, self.entry_pages_count);
         while high - low > 1 {
             let middle = low.midpoint(high);
-            match self.row(middle)?.0 <= id {
+            match parse_row(&table[middle as usize]).0 <= id {
                 true => low = middle,
                 false => high = middle,
             }
@@ -261,29 +278,50 @@ impl<'a> VolumeFile<'a> {
         Ok(low)
     }
 
+    fn table(&self) -> io::Result<&[[u8; ROW_BYTES]]> {
+        if let Some(table) = self.table.get() {
+            return Ok(table);
+        }
+        let count = self.entry_pages_count as usize;
+        (count <= PAGE_BYTES_MAX / ROW_BYTES).ok_or_else(|| damaged("it has too many pages"))?;
+        let mut table = vec![[0; _]; count];
+        (self.bytes)(table.as_flattened_mut(), row_offset(0))?;
+        Ok(self.table.get_or_init(|| table))
+    }
+
     /// The entry pages that may have one of some ids or references, in rising order.
     pub(crate) fn pages_with(&self, names: &[Vec<u8>]) -> io::Result<Vec<u64>> {
         let mut pages = Vec::new();
-        for name in names {
-            pages.extend(self.pages_with_hash(hash_of(name))?);
+        for hash in names.iter().map(|it| hash_of(it)) {
+            let rows = self.index_page(index_page_of(hash, self.index_pages_count))?;
+            pages.extend(rows.iter().filter(|it| it.0 == hash as u32).map(|it| it.1));
         }
         pages.sort_unstable();
         pages.dedup();
         Ok(pages)
     }
 
-    fn pages_with_hash(&self, hash: u64) -> io::Result<Vec<u64>> {
-        let page =
-            self.page(self.entry_pages_count + index_page_of(hash, self.index_pages_count))?;
-        let (mut reader, mut pages) = (Reader(&page), Vec::new());
-        while let Some(low_half) = reader.0.split_off(..size_of::<u32>()) {
-            let number = reader
-                .number::<u64>()
-                .filter(|&it| it < self.entry_pages_count);
-            let number = number.ok_or_else(|| damaged("its index is malformed"))?;
-            pages.extend((*low_half == (hash as u32).to_le_bytes()).then_some(number));
+    /// The [`short_hash_of`] of each of its names, sorted.
+    pub(crate) fn hashes(&self) -> io::Result<Vec<u32>> {
+        let mut hashes = Vec::new();
+        for number in 0..self.index_pages_count {
+            hashes.extend(self.index_page(number)?.iter().map(|it| it.0));
         }
-        Ok(pages)
+        hashes.sort_unstable();
+        hashes.dedup();
+        Ok(hashes)
+    }
+
+    fn index_page(&self, number: u64) -> io::Result<Vec<(u32, u64)>> {
+        let page = self.page(self.entry_pages_count + number)?;
+        let (mut reader, mut rows) = (Reader(&page), Vec::with_capacity(NAMES_PER_INDEX_PAGE));
+        while let Some((&hash, rest)) = reader.0.split_first_chunk() {
+            reader.0 = rest;
+            let number = reader.number().filter(|&it| it < self.entry_pages_count);
+            let number = number.ok_or_else(|| damaged("its index is malformed"))?;
+            rows.push((u32::from_le_bytes(hash), number));
+        }
+        Ok(rows)
     }
 
     /// Calls `read` with the entries of an entry page.
@@ -336,6 +374,6 @@ fn parse_row(row: &[u8]) -> (StreamId, u64) {
     (StreamId { ms, sequence }, offset)
 }
 
-fn damaged(problem: impl Into<String>) -> io::Error {
+pub(crate) fn damaged(problem: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, problem.into())
 }

@@ -7,6 +7,7 @@ use std::io;
 
 use holdfast_formats::rdb::StreamId;
 
+use super::indexes::Indexes;
 use super::values::{MIXED, all_spellings, old_level_wallet};
 use super::{Harness, START_MS, old_wallet, uuid, wallet};
 use crate::commands::ledger::{prepare, prepare_queued};
@@ -23,13 +24,14 @@ const JOURNAL: &str = "hf-ledger:{w}:journal";
 const MINUTE_MS: i64 = 60_000;
 
 /// Does what a server does for a ledger with a tiny journal and a short memory.
-struct Node {
-    harness: Harness,
-    files: Folder,
+pub(super) struct Node {
+    pub(super) harness: Harness,
+    pub(super) files: Folder,
+    pub(super) indexes: Indexes,
 }
 
 #[derive(Default)]
-pub(super) struct Folder(BTreeMap<VolumeName, Vec<u8>>);
+pub(super) struct Folder(pub(super) BTreeMap<VolumeName, Vec<u8>>);
 
 impl Files for Folder {
     fn open(&self, name: VolumeName) -> io::Result<Bytes<'_>> {
@@ -40,24 +42,25 @@ impl Files for Folder {
 }
 
 impl Node {
-    fn of(mut harness: Harness) -> Self {
+    pub(super) fn of(mut harness: Harness) -> Self {
         let limits = &mut harness.keyspace.options.ledger;
         (limits.journal_bytes, limits.id_ms) = (1024, 1000);
         Self {
             harness,
             files: Folder::default(),
+            indexes: Indexes::default(),
         }
     }
 
     /// `ann` pays `bob` a cent with each id of `uuid(0, number)`, and the ledger forgets them.
-    fn with_old_payments(count: u32) -> Self {
+    pub(super) fn with_old_payments(count: u32) -> Self {
         let mut node = Self::of(wallet());
         node.pay(count);
         node.pass_ms(MINUTE_MS);
         node
     }
 
-    fn pay(&mut self, count: u32) {
+    pub(super) fn pay(&mut self, count: u32) {
         for number in 0..count {
             self.harness.book(&format!(
                 "LEDGER.TRANSFER w {} ann bob 0.01 REF r{number}",
@@ -66,7 +69,7 @@ impl Node {
         }
     }
 
-    fn pass_ms(&mut self, ms: i64) {
+    pub(super) fn pass_ms(&mut self, ms: i64) {
         self.harness.pass_ms(ms);
         let volumes = &mut self.harness.keyspace.volumes;
         for unwritten in Vec::from_iter(volumes.to_write().cloned()) {
@@ -87,18 +90,18 @@ impl Node {
         prepare(&self.harness.keyspace, self.harness.database, &words);
         let recall = self.harness.keyspace.ledger_recall.get_mut();
         let has_questions = recall.has_questions();
-        recall.read(&self.files);
+        recall.read(&self.indexes.beside(&self.files));
         has_questions
     }
 
-    fn call(&mut self, line: &str) -> String {
+    pub(super) fn call(&mut self, line: &str) -> String {
         assert!((0..4).any(|_| !self.read_for(line)), "{line} keeps asking");
         let reply = self.harness.texts(line);
         *self.harness.keyspace.ledger_recall.get_mut() = Recall::default();
         reply
     }
 
-    fn summary(&self) -> Summary {
+    pub(super) fn summary(&self) -> Summary {
         inspect(
             &self.harness.keyspace,
             self.harness.database,
@@ -108,7 +111,7 @@ impl Node {
         .unwrap()
     }
 
-    fn entries(&self) -> Vec<Stored<'static>> {
+    pub(super) fn entries(&self) -> Vec<Stored<'static>> {
         let mut reader = inspect(
             &self.harness.keyspace,
             self.harness.database,
@@ -191,6 +194,9 @@ fn a_ledger_with_volumes_answers_like_one_that_forgets_nothing() {
     for step in 1..6000 {
         lean.pass_ms(50);
         whole.pass_ms(50);
+        if step % 100 == 0 {
+            lean.merge_indexes();
+        }
         let line = draw(&mut random, &mut ids, &lines, 50 * step);
         let reply = lean.call(&line);
         if reply.starts_with("-TOOOLD") {
@@ -324,7 +330,7 @@ fn entries_stay_until_every_consumer_has_acknowledged_them() {
     assert_eq!(volumes::named_by(&node.harness.keyspace), []);
 }
 
-fn file_of(entries: &[Stored<'_>]) -> (Volume, Vec<u8>) {
+pub(super) fn file_of(entries: &[Stored<'_>]) -> (Volume, Vec<u8>) {
     let mut builder = Builder::default();
     entries.iter().for_each(|it| builder.push(it));
     builder.finish().unwrap()
