@@ -1,5 +1,6 @@
 """The ledgers of a release that has volumes: the doctor prints the recorded reports, and restores them with their volumes."""
 
+import json
 import subprocess
 
 import pytest

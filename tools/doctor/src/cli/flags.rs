@@ -9,7 +9,6 @@ use std::path::PathBuf;
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use clap::{Arg, Args, Command};
 
-use super::times::Bound;
 use crate::ops::restore::parse_moment;
 use crate::ops::selection::{Selection, is_standard_output};
 
@@ -28,7 +27,7 @@ pub(super) enum Takes {
     Directory,
     /// A point in time, in Unix milliseconds.
     Time,
-    /// A time or a day, as a [`Bound`].
+    /// A time or a day. The flag names its own parser.
     TimeOrDay,
     /// Like `Time`, in Unix seconds.
     Second,
@@ -58,7 +57,7 @@ impl Shared for Arg {
             Takes::File => path.value_parser(named("this needs a file's name")),
             Takes::Directory => path.value_parser(named("this is a directory")),
             Takes::Time => time.value_parser(parse_moment),
-            Takes::TimeOrDay => time.value_parser(Bound::parse_time),
+            Takes::TimeOrDay => time,
             Takes::Second => time.value_parser(unix_second),
         }
     }

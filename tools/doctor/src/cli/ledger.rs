@@ -125,7 +125,7 @@ pub(super) struct BalancesArguments {
     #[command(flatten)]
     input: LedgerArguments,
     /// The moment, in place of the last entry
-    #[arg(long, takes = Takes::TimeOrDay)]
+    #[arg(long, takes = Takes::TimeOrDay, value_parser = Bound::parse_time)]
     at: Option<Bound>,
     #[command(flatten)]
     dating: Dating,
