@@ -131,6 +131,10 @@ def test_a_new_node_goes_on_without_lost_volumes_only_if_that_is_allowed(scene, 
     log = refused.log_path.read_text()
     assert "add --allow-loss" in log and all(it.name in log for it in (missing, damaged)), log
 
+    running = Node(scene, "running", ()).launch().wait_until_serving()
+    scene.run("restore", "backup", "--into", f"redis://{running.address}", "--allow-loss", status=1)
+    assert running.call("LEDGER.WRITEOFF", "wallet", *(it.name.partition(".")[0] for it in (missing, damaged))) == 0
+
     copy = Node(scene, "copy", ("--import", "backup", "--allow-loss")).launch().wait_until_serving()
     assert copy.call("LEDGER.BALANCE", "wallet", "ann") == "200.00"
     scene.url = "second"

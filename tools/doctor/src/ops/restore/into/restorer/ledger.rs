@@ -4,10 +4,11 @@
 //! prefix, so that the next run finds what a killed one has left.
 
 use std::collections::BTreeSet;
+use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, RandomState};
 
 use holdfast_engine::ledger::{journal_key, keys_of, later_ids_key, owner_of, staged_key};
-use holdfast_ledger::volume;
+use holdfast_ledger::volume::{self, VolumeName};
 
 use super::{
     Found, INVALID_PAYLOAD, OnExisting, PIPELINE_KEYS, Restorer, Subject, cause_of, payload,
@@ -266,7 +267,10 @@ impl Restorer<'_> {
         let swapped = self
             .stage(ledger, later)
             .and_then(|()| self.send_volumes(ledger))
-            .and_then(|()| self.swap(ledger, occupant));
+            .and_then(|lost| {
+                self.swap(ledger, occupant)
+                    .inspect(|_| self.write_off(name, &lost))
+            });
         if let Err(error) = self.unstage(name, ledger.prefix, &pointer) {
             self.tally.warnings.push(format!(
                 "keys that start with {} remain until the next restore of the ledger {}: {error}",
@@ -306,12 +310,15 @@ impl Restorer<'_> {
     }
 
     /// They follow the staged list, which keeps the nodes from deleting them. A dry run only reads them.
-    fn send_volumes(&mut self, ledger: Ledger<'_>) -> Result<(), String> {
+    /// Returns those whose loss the user has accepted.
+    fn send_volumes(&mut self, ledger: Ledger<'_>) -> Result<BTreeSet<VolumeName>, String> {
         let (name, listed) = (
             ledger.name,
             ledger.part.volumes_of(ledger.source, ledger.name),
         );
-        let losses = ledger.volumes.copy(&listed, &mut |_, file| {
+        let mut unsent: BTreeSet<_> = listed.iter().map(|it| it.volume.name()).collect();
+        let losses = ledger.volumes.copy(&listed, &mut |sent, file| {
+            unsent.remove(&sent);
             if !self.plan.is_dry_run {
                 self.send(name, &[volume::COMMAND, name, file])
                     .map_err(Unsent)?;
@@ -323,7 +330,22 @@ impl Restorer<'_> {
             format!("BROKEN in this source, so try another node or a backup: {lossy}")
         })?;
         self.tally.missing.extend(losses.iter().map(str::to_owned));
-        Ok(())
+        Ok(unsent)
+    }
+
+    /// Makes gaps of the volumes that a restored ledger lacks, so that they block nothing.
+    fn write_off(&mut self, name: &[u8], lost: &BTreeSet<VolumeName>) {
+        let lost: Vec<_> = lost.iter().map(VolumeName::to_string).collect();
+        let mut command: Vec<&[u8]> = vec![b"LEDGER.WRITEOFF", name];
+        command.extend(lost.iter().map(String::as_bytes));
+        if !lost.is_empty()
+            && let Err(error) = self.send(name, &command)
+        {
+            self.tally.warnings.push(format!(
+                "the lost volumes of the ledger {} are not written off, so the server will raise an alarm: {error}",
+                printable(name)
+            ));
+        }
     }
 
     fn swap(&mut self, Ledger { name, prefix, .. }: Ledger<'_>, occupant: Occupant) -> Reply {
