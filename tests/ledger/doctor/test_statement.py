@@ -8,6 +8,8 @@ from servers.polling import wait_for
 
 from .wallet import SMALL_JOURNAL, volumes_of
 
+SHARED_FIELDS = ("entry", "id", "other", "amount", "balance", "memo")
+
 
 def ms_of(line):
     return int(line["entry"].partition("-")[0])
@@ -19,7 +21,7 @@ def lines_of(wallet, account):
     assert str(cursor) == "0"
     epoch = datetime.datetime(1970, 1, 1)
     times = ((epoch + datetime.timedelta(milliseconds=ms_of(line))).isoformat(timespec="milliseconds") for line in lines)
-    return [{**line, "time": f"{time}Z"} for line, time in zip(lines, times, strict=True)][::-1]
+    return [{**{it: line[it] for it in SHARED_FIELDS}, "time": f"{time}Z"} for line, time in zip(lines, times, strict=True)][::-1]
 
 
 def pay(wallet, numbers):
@@ -111,7 +113,7 @@ def test_text_stays_text_and_amounts_stay_numbers(wallet):
     assert (line["id"], line["memo"], line["charset"]) == ("+1+1", memo, "utf-8")
     wallet("TRANSFER", "+15555550100", "cash", "@shop", "1", "MEMO", "a;=1+1")
     output, _ = wallet.run("ledger", "statement", wallet.url, wallet.name, "cash")
-    assert output.endswith(""",'+15555550100,'@shop,-1.00,-103.50,"a;'=1+1"\n""")
+    assert output.endswith(""",'+15555550100,'@shop,-1.00,-103.50,"'a;'=1+1"\n""")
     wallet("TRANSFER", "000417", "cash", "@shop", "1", "MEMO", "für".encode()[:2].decode("latin-1"))
     output, _ = wallet.run("ledger", "statement", wallet.url, wallet.name, "cash")
     assert output.endswith(",'000417,'@shop,-1.00,-104.50,f\\xc3\n")
