@@ -11,6 +11,7 @@ from servers.resp3 import Client, ReplyError
 
 from .fixtures import json_lines, unpack
 from .record.ledgers import DECADES_SECONDS, reply_of
+from .reports import check_report
 
 RELEASE = "release-0.7.0"
 # The fixtures age. Their keys have TTLs, and their ledgers would forget ids.
@@ -161,4 +162,4 @@ def code_of(reply):
 
 def check_reports(ask_doctor, node, part, flags=("--archive", "ledger/archive")):
     for (verb, *words), recorded in json_lines(f"{RELEASE}/{part}/ledger/reports.jsonl.zst"):
-        assert ask_doctor("ledger", verb, f"redis://{node.address}", *words, *flags) == recorded
+        check_report(verb, ask_doctor("ledger", verb, f"redis://{node.address}", *words, *flags), recorded)

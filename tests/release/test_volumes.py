@@ -1,6 +1,5 @@
 """The ledgers of a release that has volumes: the doctor prints the recorded reports, and restores them with their volumes."""
 
-import json
 import subprocess
 
 import pytest
@@ -10,6 +9,7 @@ from servers.resp3 import Client
 
 from .fixtures import json_lines, unpack
 from .record.ledgers import DECADES_SECONDS, reply_of
+from .reports import check_report
 
 RELEASES = ["release-0.8.0"]
 # The fixtures age. Their keys have TTLs, and their ledgers would forget ids.
@@ -72,10 +72,4 @@ def check_replies(node, fixture, name):
 
 def check_reports(ask_doctor, node, fixture):
     for (verb, *words), recorded in json_lines(f"{fixture}/ledger/reports.jsonl.zst"):
-        report = ask_doctor("ledger", verb, f"redis://{node.address}", *words)
-        if verb in ("balances", "export"):
-            # They have gained columns.
-            for row, old in zip(report.splitlines(), recorded.splitlines(), strict=True):
-                assert json.loads(old).items() <= json.loads(row).items()
-        else:
-            assert report == recorded
+        check_report(verb, ask_doctor("ledger", verb, f"redis://{node.address}", *words), recorded)

@@ -122,11 +122,13 @@ def test_one_seal_may_end_several_closes(wallet):
 
 def test_a_close_that_cannot_be_right_leaves_no_folder(closed):
     assert "not sealed" in close(closed, "2026-01-01", "jan", "dec", status=4)[1]
-    assert "same ledger and zone" in close(closed, DECEMBER, "jan", "nov", zone="UTC", status=2)[1]
+    assert "in Europe/Berlin" in close(closed, DECEMBER, "jan", "nov", zone="UTC", status=2)[1]
     assert "an earlier day" in close(closed, DECEMBER, "jan", "dec", status=2)[1]
     assert "never overwrites" in close(closed, DECEMBER, "dec", "nov", status=4)[1]
     assert "cannot read" in close(closed, DECEMBER, "jan", "oct", status=4)[1]
     forge(closed, "nov/closing.csv", ("10.00", "11.00"))
+    assert "do not lead" in close(closed, DECEMBER, "jan", "nov", status=1)[1]
+    forge(closed, "nov/postings.csv", ("10.00", "11.00"))
     assert "other balances" in close(closed, DECEMBER, "jan", "nov", status=1)[1]
     assert sorted(it.name for it in closed.directory.iterdir()) == ["dec", "nov"]
 
@@ -151,6 +153,13 @@ def test_a_changed_or_missing_file_fails(closed):
         ("dec/postings.csv", [(",20.00", ",200.0")], None, "other decimals"),
         ("dec/postings.csv", [("2025-12-01", NOVEMBER)], None, "line 2 of postings.csv: its date"),
         ("dec/closing.csv", [("29.00", "28.00"), ("2.00", "3.00")], None, "the postings of ann do not lead"),
+        ("dec/closing.csv", [("sum,,EUR,0.00", "sum,,EUR,5.00")], None, "neither an account nor a sum"),
+        ("dec/closing.csv", [("sum,", "Account,ghost,EUR,9.00,0.00\nsum,")], None, "neither an account nor a sum"),
+        ("dec/entries.csv", [(",seal,", ",set,")], None, "does not end with its seal"),
+        ("dec/entries.csv", [("entry,", "garbage,")], None, "lacks a column"),
+        ("dec/previous.SHA256SUMS", [("closing", "garbage")], None, "is not the closing.csv"),
+        ("dec/close.json", [('"format": 1', '"format": 0')], None, "no release has its format"),
+        ("nov/postings.csv", [("10.00", "11.00")], "--previous", "do not lead"),
         ("nov/entries.csv", [("hotel", "motel")], "--previous", "another digest"),
         ("dec/entries.csv", [("40.00", "41.00")], "--against", "they give another entries.csv"),
         ("dec/postings.csv", [("december", "other")], "--against", "they give another postings.csv"),
@@ -160,6 +169,17 @@ def test_a_forgery_with_right_hashes_fails(closed, file, replacements, flag, mes
     forge(closed, file, *replacements)
     flags = {None: (), "--previous": (flag, "nov"), "--against": (flag, closed.url)}[flag]
     assert message in verify(closed, "dec", *flags, status=1)
+
+
+def test_the_previous_close_is_compared_with_the_books_too(closed):
+    forge(closed, "nov/postings.csv", ("november", "other"))
+    shutil.rmtree(closed.directory / "dec")
+    close(closed, DECEMBER, "dec", "nov")
+    (closed.directory / "dec/notes.txt").touch()
+    said = verify(closed, "dec", "--previous", "nov")
+    assert "books were not compared" in said
+    assert "notes.txt is no part" in said
+    assert "the close nov" in verify(closed, "dec", "--previous", "nov", "--against", closed.url, status=1)
 
 
 def test_a_first_close_begins_with_nothing(closed):

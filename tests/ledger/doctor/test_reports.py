@@ -210,6 +210,7 @@ def test_exports_that_go_on_have_no_gap_and_no_double(wallet):
         (("export", "--by", "date", "--after", "2026-02-01", "--until", "2026-01-01"), 2, "above --until"),
         (("export", "--by", "date", "--until", "2026-01-01T12:00:00Z"), 2, "not the end of a day"),
         (("balances", "--by", "date", "--zone", "Europe/Bonn"), 2, "time zone"),
+        (("export", "--after", "2026-11-30"), 2, "add --by date"),
         (("balances", "--zone", "UTC"), 2, "needs --by date"),
         (("export", "--after", "1700000000000-5"), 4, "has no entry 1700000000000-5"),
         (("export", "--after", "4000000000000-0"), 4, "has no entry 4000000000000-0"),

@@ -102,10 +102,14 @@ impl Bound {
         }
     }
 
-    /// Only `--by date` takes a day, which its parser cannot see. So this ends the program as the parser would.
     pub(super) fn id(&self) -> StreamId {
+        self.id_or_exit("")
+    }
+
+    /// Only `--by date` takes a day, which its parser cannot see. So this ends the program as the parser would.
+    fn id_or_exit(&self, advice: &str) -> StreamId {
         self.id.clone().unwrap_or_else(|why| {
-            let message = format!("invalid value '{}': {why}\n", self.text);
+            let message = format!("invalid value '{}': {why}{advice}\n", self.text);
             clap::Error::raw(ErrorKind::ValueValidation, message).exit()
         })
     }
@@ -166,6 +170,9 @@ impl Dating {
         until: Option<&Bound>,
     ) -> Result<Option<Days>, DoctorError> {
         if self.by == By::Time {
+            for bound in after.into_iter().chain(until) {
+                bound.id_or_exit("; to go by value dates, add --by date");
+            }
             let usage = DoctorError::Usage("--zone needs --by date".to_owned());
             return self.zone.is_none().ok_or(usage).map(|()| None);
         }

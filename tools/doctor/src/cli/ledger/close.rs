@@ -11,7 +11,7 @@ use crate::base::error::DoctorError;
 use crate::base::outcome::Shortfall;
 use crate::base::output_folder::OutputFolder;
 use crate::base::progress::Interrupt;
-use crate::base::stdio::print;
+use crate::base::stdio::{note, print};
 use crate::cli::flags::{Shared as _, Takes};
 use crate::ops::journal::error::JournalError;
 use crate::ops::ledger::close::{Folder, close};
@@ -51,7 +51,12 @@ pub(in crate::cli) struct VerifyArguments {
 
 impl CloseArguments {
     pub(super) fn run(&self, interrupt: &Interrupt) -> Result<Shortfall, DoctorError> {
-        let previous = match self.previous.as_deref().map(Folder::open).transpose() {
+        let previous = match self
+            .previous
+            .as_deref()
+            .map(|it| Folder::verified(it, interrupt))
+            .transpose()
+        {
             Ok(previous) => previous,
             Err(error) => return Ok(reported("--previous", &error)),
         };
@@ -61,12 +66,15 @@ impl CloseArguments {
             through: Some(self.through),
         };
         let name = self.input.ledger.as_encoded_bytes();
-        if previous.as_ref().is_some_and(|it| {
-            it.ledger() != name || it.days.zone != days.zone || days.after >= days.through
-        }) {
-            let rule =
-                "--previous must be a close of the same ledger and zone, through an earlier day";
-            return Err(DoctorError::Usage(rule.to_owned()));
+        if let Some(previous) = &previous
+            && (previous.ledger() != name
+                || previous.days.zone != days.zone
+                || days.after >= days.through)
+        {
+            return Err(DoctorError::Usage(format!(
+                "--previous must be a close of the same ledger and zone, through an earlier day; it is {}",
+                previous.subject()
+            )));
         }
         let output = OutputFolder::create(&self.output)?;
         self.input.run(interrupt, |ledger| {
@@ -81,27 +89,36 @@ impl CloseArguments {
 
 impl VerifyArguments {
     pub(super) fn run(&self, interrupt: &Interrupt) -> Result<Shortfall, DoctorError> {
-        let close = match self.check_files(interrupt) {
-            Ok(close) => close,
+        let (close, previous) = match self.check_files(interrupt) {
+            Ok(closes) => closes,
             Err(error) => return Ok(reported("verify", &error)),
         };
         let approve = || print(&close.verdict()).map(|()| Shortfall::default());
         let Some(source) = &self.against else {
+            note("the books were not compared, since there is no --against");
             return approve();
         };
         self.reading
-            .run((source, &close.ledger()), interrupt, |ledger| {
-                close.check_against(ledger)?;
+            .run((source, &close.ledger()), interrupt, |mut ledger| {
+                close.check_against(&mut ledger)?;
+                if let Some(previous) = &previous {
+                    previous.check_against(&mut ledger)?;
+                }
                 Ok(approve()?)
             })
     }
 
-    fn check_files(&self, interrupt: &Interrupt) -> Result<Folder, JournalError> {
-        let close = Folder::open(&self.close)?;
-        close.check_balances(interrupt)?;
-        if let Some(previous) = &self.previous {
-            close.check_follows(&Folder::open(previous)?)?;
+    /// Returns the close, and the previous one.
+    fn check_files(&self, interrupt: &Interrupt) -> Result<(Folder, Option<Folder>), JournalError> {
+        let close = Folder::verified(&self.close, interrupt)?;
+        let previous = self
+            .previous
+            .as_deref()
+            .map(|it| Folder::verified(it, interrupt))
+            .transpose()?;
+        if let Some(previous) = &previous {
+            close.check_follows(previous)?;
         }
-        Ok(close)
+        Ok((close, previous))
     }
 }

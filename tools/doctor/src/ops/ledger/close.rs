@@ -28,7 +28,7 @@ const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 
 /// Returns the close's digest. The folder appears only if it is whole.
 pub(crate) fn close(
-    ledger: Ledger<'_>,
+    mut ledger: Ledger<'_>,
     days: &Days,
     previous: Option<&Folder>,
     output: OutputFolder,
@@ -39,7 +39,7 @@ pub(crate) fn close(
             "the day is not sealed in this source; send LEDGER.SEAL first".to_owned(),
         )
     };
-    let (manifest, mut sums) = write(ledger, days, folder)?.ok_or_else(unsealed)?;
+    let (manifest, mut sums) = write(&mut ledger, days, folder)?.ok_or_else(unsealed)?;
     if let Some(previous) = previous {
         sums.insert(
             PREVIOUS_SUMS,
@@ -60,7 +60,7 @@ pub(crate) fn close(
 
 /// Writes the files that follow from the books, or only hashes them. `None` if the period is not sealed.
 fn write(
-    mut ledger: Ledger<'_>,
+    ledger: &mut Ledger<'_>,
     days: &Days,
     folder: Option<&Path>,
 ) -> Result<Option<(Manifest, Sums)>, JournalError> {

@@ -23,7 +23,7 @@ const COLUMNS: &[Column] = &[
 /// The kinds of rows, which sort in this order.
 pub(super) const ACCOUNT: &str = "account";
 const GROUP: &str = "group";
-const SUM: &str = "sum";
+pub(super) const SUM: &str = "sum";
 
 #[derive(Default)]
 pub(super) struct Tally {

@@ -13,6 +13,7 @@ use sha2::{Digest as _, Sha256};
 use crate::base::error::DoctorError;
 use crate::base::output_file::OutputFile;
 use crate::base::report::shown_path;
+use crate::base::stdio::note;
 use crate::ops::journal::error::JournalError;
 use crate::ops::ledger::days::{Days, parse_day, parse_zone};
 use crate::ops::ledger::table::{Format, Output};
@@ -48,9 +49,9 @@ pub(super) struct Manifest {
 #[derive(Deserialize, Serialize, PartialEq, Eq)]
 pub(super) struct Seal {
     pub(super) through: String,
-    entry: String,
+    pub(super) entry: String,
     /// It follows from all earlier entries.
-    check: String,
+    pub(super) check: String,
 }
 
 /// The hash of each file, by its name.
@@ -64,8 +65,8 @@ pub(super) struct Hashed {
 }
 
 impl Folder {
-    pub(crate) fn open(path: &Path) -> Result<Self, JournalError> {
-        path.read_dir().map_err(DoctorError::io("read", path))?;
+    pub(super) fn open(path: &Path) -> Result<Self, JournalError> {
+        let files = path.read_dir().map_err(DoctorError::io("read", path))?;
         let text = read(path, MANIFEST, |it| fs::read(it))?;
         let unreadable = |why: String| fault(path, &format!("{MANIFEST} is unreadable: {why}"));
         let json: serde_json::Value =
@@ -89,6 +90,8 @@ impl Folder {
             return Err(DoctorError::Unsupported { path, what }.into());
         }
         let manifest = Manifest::deserialize(json).map_err(|it| unreadable(it.to_string()))?;
+        (manifest.format == FORMAT)
+            .ok_or_else(|| unreadable("no release has its format".to_owned()))?;
         let link = manifest.previous.as_ref().map(|_| PREVIOUS_SUMS);
         [OPENING, CLOSING, POSTINGS, ENTRIES]
             .into_iter()
@@ -96,6 +99,14 @@ impl Folder {
             .try_for_each(check)?;
         (sums.text() == listed)
             .ok_or_else(|| fault(path, &format!("{SUMS} has other lines too")))?;
+        for file in files.flatten() {
+            if file.file_name() != SUMS && !sums.0.keys().any(|it| file.file_name() == *it) {
+                note(&format!(
+                    "warning: {} is no part of the close",
+                    shown_path(&file.path())
+                ));
+            }
+        }
         let days = manifest.days().map_err(unreadable)?;
         Ok(Self {
             path: path.into(),
@@ -240,6 +251,6 @@ pub(super) fn fault(folder: &Path, what: &str) -> JournalError {
     ))
 }
 
-fn line_of(name: &str, hash: &str) -> String {
+pub(super) fn line_of(name: &str, hash: &str) -> String {
     format!("{hash}  {name}\n")
 }

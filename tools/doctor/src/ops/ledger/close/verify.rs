@@ -1,25 +1,73 @@
 //! `ledger verify`: checks a close in itself, against the previous close, and against today's books.
 
-use std::fs::File;
+use std::fs::{self, File};
+use std::path::Path;
 
 use holdfast_ledger::Money;
 
 use super::folder::{
-    CLOSING, Folder, Manifest, OPENING, POSTINGS, PREVIOUS_SUMS, Sums, fault, read,
+    CLOSING, ENTRIES, Folder, Manifest, OPENING, POSTINGS, PREVIOUS_SUMS, Sums, fault, line_of,
+    read,
 };
 use crate::base::progress::Interrupt;
 use crate::base::report::{Printable, shown_path};
 use crate::ops::journal::error::JournalError;
 use crate::ops::ledger::Ledger;
 use crate::ops::ledger::days::parse_day;
-use crate::ops::ledger::tally::{ACCOUNT, Sum, Tally};
+use crate::ops::ledger::tally::{ACCOUNT, SUM, Sum, Tally};
 
 const BALANCE_COLUMNS: [&str; 4] = ["kind", "name", "asset", "balance"];
 const POSTING_COLUMNS: [&str; 4] = ["date", "account", "asset", "amount"];
+const ENTRY_COLUMNS: [&str; 4] = ["kind", "entry", "check", "through"];
 
 impl Folder {
+    /// Opens a close that is valid in itself.
+    pub(crate) fn verified(path: &Path, interrupt: &Interrupt) -> Result<Self, JournalError> {
+        let close = Self::open(path)?;
+        close.check_opening()?;
+        close.check_balances(interrupt)?;
+        close.check_entries(interrupt)?;
+        Ok(close)
+    }
+
+    fn check_opening(&self) -> Result<(), JournalError> {
+        if self.manifest.previous.is_none() {
+            return Ok(());
+        }
+        let listed = read(&self.path, PREVIOUS_SUMS, |it| fs::read(it))?;
+        let is_listed =
+            String::from_utf8_lossy(&listed).contains(&line_of(CLOSING, &self.sums.0[OPENING]));
+        is_listed.ok_or_else(|| {
+            fault(
+                &self.path,
+                &format!("{OPENING} is not the {CLOSING} of {PREVIOUS_SUMS}"),
+            )
+        })
+    }
+
+    /// The entries end with the seal. There are none if that has ended the previous close too.
+    fn check_entries(&self, interrupt: &Interrupt) -> Result<(), JournalError> {
+        let Manifest { previous, seal, .. } = &self.manifest;
+        let mut is_at_seal = previous
+            .as_ref()
+            .is_some_and(|it| (&it.entry, &it.check) == (&seal.entry, &seal.check));
+        self.for_each_row(
+            (ENTRIES, ENTRY_COLUMNS),
+            interrupt,
+            |[kind, entry, check, through]| {
+                (!is_at_seal).ok_or("it follows the seal")?;
+                is_at_seal = [kind, entry, check]
+                    == ["seal", seal.entry.as_str(), seal.check.as_str()]
+                    && through >= seal.through.as_str();
+                Ok(())
+            },
+        )?;
+        is_at_seal
+            .ok_or_else(|| fault(&self.path, &format!("{ENTRIES} does not end with its seal")))
+    }
+
     /// Checks that each opening balance and its postings make the closing balance, and that each asset adds up to 0.
-    pub(crate) fn check_balances(&self, interrupt: &Interrupt) -> Result<(), JournalError> {
+    fn check_balances(&self, interrupt: &Interrupt) -> Result<(), JournalError> {
         let mut differences = Tally::default();
         for (file, columns, sign) in [
             (OPENING, BALANCE_COLUMNS, 1),
@@ -38,7 +86,10 @@ impl Folder {
                     } else if file == OPENING && self.days.after.is_none() {
                         return Err("a first close has no opening balances");
                     } else if first != ACCOUNT {
-                        return Ok(());
+                        let is_zero =
+                            Money::parse(amount.as_bytes()).is_some_and(|it| it.units == 0);
+                        return (first == SUM && is_zero)
+                            .ok_or("it is neither an account nor a sum of 0");
                     }
                     let Money { units, decimals } =
                         Money::parse(amount.as_bytes()).ok_or("it has no amount")?;
@@ -81,7 +132,7 @@ impl Folder {
     }
 
     /// Checks that the books give the same files.
-    pub(crate) fn check_against(&self, ledger: Ledger<'_>) -> Result<(), JournalError> {
+    pub(crate) fn check_against(&self, ledger: &mut Ledger<'_>) -> Result<(), JournalError> {
         let why = match super::write(ledger, &self.days, None)? {
             None => "they lack its seal".to_owned(),
             Some((_, Sums(sums))) => {
@@ -100,18 +151,22 @@ impl Folder {
         )))
     }
 
-    /// What a valid close is called.
     pub(crate) fn verdict(&self) -> String {
+        let (path, digest) = (shown_path(&self.path), self.sums.digest());
+        format!(
+            "{path} is a valid close {}\ndigest: {digest}\n",
+            self.subject()
+        )
+    }
+
+    /// Its ledger, last day and zone.
+    pub(crate) fn subject(&self) -> String {
         let Manifest {
             ledger, zone, seal, ..
         } = &self.manifest;
-        let (path, ledger, digest) = (
-            shown_path(&self.path),
-            Printable(ledger.as_bytes()),
-            self.sums.digest(),
-        );
         format!(
-            "{path} is a valid close of {ledger} through {} in {zone}\ndigest: {digest}\n",
+            "of {} through {} in {zone}",
+            Printable(ledger.as_bytes()),
             seal.through
         )
     }
