@@ -167,7 +167,7 @@ def test_a_volume_without_any_good_copy_fails_each_run_until_one_turns_up(scene,
         path.unlink()
     damage(victim)
     for _ in range(2):
-        assert "cannot be read, and the node has no intact copy" in scene.run("backup", "node", "--to", "backup", status=1)
+        assert "the node cannot replace it" in scene.run("backup", "node", "--to", "backup", status=1)
     copies[0].write_bytes(good)
     report = scene.backup(node)
     assert (report["volumes_uploaded"], report["volumes_verified"]) == (1, len(stored(scene)) - 1)
@@ -192,6 +192,36 @@ def test_volumes_follow_the_recipients_and_a_trial_says_when(scene, node):
     assert scene.backup(node, *added)["volumes_uploaded"] == 1
     assert scene.backup(node, "--drop-recipient", added[1])["volumes_uploaded"] == len(old)
     assert "/volumes/" in scene.run("restore", "backup", "--allow-loss", *key, status=4)
+
+
+def test_a_rotation_leaves_the_last_copy_alone_and_an_old_key_blocks_no_restore(scene, node):
+    old = scene.keygen("old.key")
+    scene.backup(node, "--key-file", "old.key")
+    keys = [(scene.directory / name).read_text() for name in ("backup.key", "old.key")]
+    (scene.directory / "both.key").write_text("".join(keys))
+    rotated = ("--key-file", "both.key", "--drop-recipient", old, "--base-interval", "1ms")
+    scene.backup(node, *rotated)
+    assert "cannot restore this state" in scene.run("trial", "backup", "--key-file", "both.key", status=1)
+    node.call("INCR", "later")
+    node.insist("SAVE")
+    scene.backup(node, *rotated)
+    node.kill()
+
+    # The node has lost one volume and cannot read another.
+    last, looping = stored(scene)[:2]
+    content = last.read_bytes()
+    for path in copies_of(node, last) + copies_of(node, looping):
+        path.unlink()
+    (link := copies_of(node, looping)[0]).symlink_to(link)
+    said = scene.run("backup", "node", "--to", "backup", "--key-file", "both.key", "--recipient", old, status=1)
+    assert f"volumes uploaded: {len(stored(scene)) - 2}" in said and link.name in said, said
+    assert last.read_bytes() == content
+
+    damage(last)
+    said = scene.run("restore", "backup", "--output", "out.rdb", status=4)
+    assert last.name in said and "the log might make it again" in said, said
+    scene.run("restore", "backup", "--output", "out.rdb", "--allow-loss", status=1)
+    scene.run("restore", "backup", "--key-file", "both.key")
 
 
 def test_a_volume_in_cold_storage_is_no_loss_and_is_uploaded_again(scene, node):
@@ -224,9 +254,9 @@ def test_the_uploader_puts_the_nodes_volumes_back(scene, node):
     node.launch().wait_until_serving()
     # The node must not make it again from its log.
     node.call("HOLDFAST", "HISTORY", "PURGE")
-    follower = scene.follow(node, "--interval", "10ms", "--keep", "2s")
-    damage(victim := stored(scene)[2])
-    scene.wait_for_line("follow-node.log", f"{victim.name} is damaged.*uploaded again")
+    (victim := stored(scene)[2]).unlink()
+    follower = scene.follow(node, "--interval", "10ms")
+    wait_for(victim.exists, "its first round")
     # The uploader reads an unchanged file only once a day, so it needs the alarm that the audit causes.
     for path in {it.stat().st_ino: it for it in damaged if it.exists()}.values():
         damage(path, at=200)

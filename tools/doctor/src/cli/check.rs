@@ -168,7 +168,7 @@ fn check_backup(
     arguments: &CheckArguments,
     interrupt: &Interrupt,
 ) -> Result<Shortfall, DoctorError> {
-    const ADVICE: &str = "Delete the damaged bases and chunks, and run `holdfast-doctor backup` again: it uploads them again, \
+    const ADVICE: &str = "If a base or a chunk is damaged, delete it. Run `holdfast-doctor backup` again: it uploads them again, \
      and replaces damaged volumes, if the node still has their data.\n";
     const EARLIER_ADVICE: &str = "The damage is in another generation. An earlier one is never uploaded again, \
      and expires. To check only one, add /generations/NUMBER to the location.\n";

@@ -66,6 +66,14 @@ impl BackupError {
         matches!(self, Self::Damaged { .. } | Self::WrongKey { .. }) || self.is_denied()
     }
 
+    /// Whether work on other objects must end too.
+    pub(crate) const fn ends_all_work(&self) -> bool {
+        matches!(
+            self,
+            Self::Refused { .. } | Self::Doctor(DoctorError::Interrupted)
+        )
+    }
+
     /// Passes this error through a reader or writer. `of_stream` gets it back.
     pub(super) fn into_io(self) -> io::Error {
         io::Error::other(self)

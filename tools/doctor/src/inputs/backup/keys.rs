@@ -131,14 +131,6 @@ impl Keys {
     /// Judges a recipient by the objects that were opened since [`Self::take_usage`].
     pub(crate) fn coverage_of(&self, recipient: &str) -> Coverage {
         let known = self.identities();
-        // This file has opened them all, if need be with a key that is being retired.
-        if known
-            .counted
-            .iter()
-            .any(|it| fingerprint(&it.0.to_public()) == recipient)
-        {
-            return Coverage::Whole;
-        }
         let mut labels = known.labels.iter().flatten();
         match labels.all(|it| it.0.contains(recipient)) {
             false => Coverage::Partial,

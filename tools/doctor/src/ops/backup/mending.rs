@@ -12,11 +12,12 @@ use holdfast_metadata::Folder;
 use super::BackupOptions;
 use super::destination::Destination;
 use super::sweep::{self, Round};
-use super::volumes::{Copied, upload};
+use super::volumes::Copied;
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::output_file::give_to_owner_of;
 use crate::base::progress::Interrupt;
+use crate::base::stdio::note;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::manifest::Sweep;
 use crate::inputs::backup::store::Store;
@@ -114,9 +115,8 @@ impl Mending {
         store: &dyn Store,
         interrupt: &Interrupt,
     ) -> Result<(Copied, Sweep, Verified), BackupError> {
-        let mut copied = upload(store, &self.source, &self.lacking, interrupt)?;
-        // The catalog reports those already.
-        copied.lost.clear();
+        let mut copied = Copied::default();
+        self.upload_lacking(store, &mut copied, interrupt)?;
         let (turn, mut sweep) = std::mem::take(&mut self.turn);
         sweep.set_unreadable(&sweep::read_back(
             turn,
@@ -126,6 +126,24 @@ impl Mending {
         )?);
         self.mend_node(&mut copied, interrupt)?;
         Ok((copied, sweep, self.verified))
+    }
+
+    /// The catalog reports those that are still lacking afterwards.
+    fn upload_lacking(
+        &self,
+        store: &dyn Store,
+        copied: &mut Copied,
+        interrupt: &Interrupt,
+    ) -> Result<(), BackupError> {
+        for &name in &self.lacking {
+            let put = &mut |name, file: &[u8]| copied.put(store, name, file);
+            match self.source.copy([name], interrupt, put) {
+                Err(error) if error.ends_all_work() => return Err(error),
+                Err(error) => note(&format!("warning: {error}")),
+                Ok(_) => {}
+            }
+        }
+        Ok(())
     }
 
     fn mend_node(&mut self, copied: &mut Copied, interrupt: &Interrupt) -> Result<(), BackupError> {
@@ -150,7 +168,11 @@ impl Mending {
                     let cause = match lost {
                         Ok(mut lost) => lost.remove(&name).or(failure),
                         Err(cause) if cause.is_unreadable() => Some(cause),
-                        Err(outage) => return Err(outage),
+                        Err(error) if error.ends_all_work() => return Err(error),
+                        Err(outage) => {
+                            note(&format!("warning: {outage}"));
+                            continue;
+                        }
                     };
                     match cause {
                         None => copied.mended.push(path),

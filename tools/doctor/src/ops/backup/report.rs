@@ -351,10 +351,10 @@ fn losses_of(catalog: &Catalog) -> Vec<String> {
     let lost = lacks.map(|lack| format!("the backup has lost {lack}"));
     let unreadable = catalog.manifest.iter().flat_map(|it| it.sweep.unreadable());
     let unreadable = unreadable.map(volume_object::name_of);
-    lost.chain(
-        unreadable.map(|it| {
-            format!("{it} of the backup cannot be read, and the node has no intact copy")
-        }),
-    )
+    lost.chain(unreadable.map(|it| {
+        format!(
+            "{it} of the backup is unreadable or under other keys, and the node cannot replace it"
+        )
+    }))
     .collect()
 }

@@ -9,6 +9,7 @@ use holdfast_ledger::volume::VolumeName;
 
 use super::volumes::Copied;
 use crate::base::progress::Interrupt;
+use crate::base::stdio::note;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::manifest::Sweep;
 use crate::inputs::backup::store::{Recipients, Store};
@@ -81,7 +82,9 @@ impl Round {
     }
 }
 
-/// Returns the volumes that cannot be read, and of which the source has no intact copy either.
+/// Returns the volumes that need to be replaced, and could not be.
+///
+/// Only the source's copy replaces an object, so a write that fails never costs the last one.
 pub(super) fn read_back(
     turn: BTreeSet<VolumeName>,
     (store, source): (&dyn Store, &Volumes),
@@ -91,19 +94,27 @@ pub(super) fn read_back(
     let mut unreadable = Vec::new();
     for name in turn {
         interrupt.check()?;
-        match volume_object::download_with_recipients(store, name) {
-            Ok((_, Recipients::Current)) => copied.verified_count += 1,
-            Ok((file, Recipients::Other)) => copied.put(store, name, &file)?,
-            // The next listing shows whether it has expired.
-            Err(BackupError::Missing { .. }) => {}
-            Err(error) if error.is_unreadable() => {
-                let put = &mut |name, file: &[u8]| copied.put(store, name, file);
-                match source.copy([name], interrupt, put)?.is_empty() {
-                    true => copied.replaced.push(error),
-                    false => unreadable.push(name),
-                }
+        let fault = match volume_object::download_with_recipients(store, name) {
+            Ok((_, Recipients::Current)) => {
+                copied.verified_count += 1;
+                continue;
             }
-            Err(error) => return Err(error),
+            Ok((_, Recipients::Other)) => None,
+            // The next listing shows whether it has expired.
+            Err(BackupError::Missing { .. }) => continue,
+            Err(error) if error.ends_all_work() => return Err(error),
+            Err(error) => Some(error),
+        };
+        let put = &mut |name, file: &[u8]| copied.put(store, name, file);
+        match source.copy([name], interrupt, put) {
+            Ok(lost) if lost.is_empty() => copied.replaced.extend(fault),
+            // An intact object keeps its keys until the node has that volume again.
+            Ok(_) => unreadable.extend(fault.map(|_| name)),
+            Err(error) if error.ends_all_work() => return Err(error),
+            Err(error) => {
+                note(&format!("warning: {error}"));
+                unreadable.push(name);
+            }
         }
     }
     Ok(unreadable)

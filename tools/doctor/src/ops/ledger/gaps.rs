@@ -1,5 +1,7 @@
 //! Goes on after volumes that cannot be read. The ledger's list has the last entry of each, and that entry's check.
 
+use std::io;
+
 use holdfast_formats::Element;
 use holdfast_ledger::volume::Listed;
 
@@ -13,8 +15,11 @@ impl Ledger<'_> {
     /// Goes past the volume whose read has ended with `error`, and past those that follow it and are written off.
     /// Returns them. There are none if the error has another cause.
     pub(super) fn pass_gaps(&mut self, error: &JournalError) -> Result<Vec<Listed>, JournalError> {
-        if !matches!(error, JournalError::Damaged(reply) if code_of(reply) == "IOERR") {
-            return Ok(Vec::new());
+        match error {
+            JournalError::Damaged(reply) if code_of(reply) == "IOERR" => {
+                is_loss(reply).ok_or_else(|| JournalError::Outage(reply.clone()))?;
+            }
+            _ => return Ok(Vec::new()),
         }
         // A server of release 0.8.0 does not list them.
         let Ok(reply) = self.source.ask("LEDGER.SCAN", &[b"0", b"VOLUMES"])? else {
@@ -30,4 +35,13 @@ impl Ledger<'_> {
         gaps.last().inspect(|it| self.entries.go_past(&it.volume));
         Ok(gaps)
     }
+}
+
+/// An IOERR may also quote an error of the system that says nothing about the file, such as too many open files.
+fn is_loss(reply: &str) -> bool {
+    let code = reply
+        .rsplit_once("(os error ")
+        .and_then(|it| it.1.split_once(')')?.0.parse().ok());
+    code.map(io::Error::from_raw_os_error)
+        .is_none_or(|it| it.kind() == io::ErrorKind::NotFound || holdfast_wal::is_damage(&it))
 }

@@ -37,8 +37,9 @@ impl Supply<'_> {
         let pending = listed
             .iter()
             .filter(|it| lost.contains_key(&it.volume.name()));
-        for (indexes, made) in self.origins_of(pending.collect())? {
-            let Some(files) = self.replay(indexes, &made)? else {
+        let mut obstacle = None;
+        for (indexes, made) in self.origins_of(pending.collect(), &mut obstacle)? {
+            let Some(files) = unless_unreadable(self.replay(indexes, &made), &mut obstacle)? else {
                 continue;
             };
             let names = made.iter().map(|it| it.volume.name());
@@ -49,12 +50,13 @@ impl Supply<'_> {
                 put(name, file)
             })?;
         }
+        let hint = obstacle.map_or_default(|it| format!("; the log might make it again, but {it}"));
         let mut losses = Losses::default();
         losses.extend(listed.iter().filter_map(|LedgerVolume { ledger, volume }| {
             let (ledger, error) = (printable(ledger), lost.get(&volume.name())?);
             let (count, first, last) = (volume.count, volume.first, volume.last);
             Some(format!(
-                "{count} old entries of the ledger {ledger}, from {first} to {last}: {error}"
+                "{count} old entries of the ledger {ledger}, from {first} to {last}: {error}{hint}"
             ))
         }));
         Ok(losses)
@@ -64,6 +66,7 @@ impl Supply<'_> {
     fn origins_of<'l>(
         &self,
         mut pending: Vec<&'l LedgerVolume>,
+        obstacle: &mut Option<BackupError>,
     ) -> Result<Vec<Origin<'l>>, BackupError> {
         let (mut origins, mut newer) = (Vec::new(), self.base_index);
         if pending.is_empty() {
@@ -71,7 +74,11 @@ impl Supply<'_> {
         }
         let bases = self.timeline.bases()?;
         for base in bases.iter().rev().filter(|it| it.index < self.base_index) {
-            if let Some(named) = self.timeline.named_volumes(base, self.interrupt)? {
+            if pending.is_empty() {
+                break;
+            }
+            let named = self.timeline.named_volumes(base, self.interrupt);
+            if let Some(named) = unless_unreadable(named, obstacle)? {
                 let named = BTreeSet::from_iter(named);
                 let made = pending.extract_if(.., |it| !named.contains(&it.volume.name()));
                 origins.push(([base.index, newer], made.collect()));
@@ -88,7 +95,7 @@ impl Supply<'_> {
         &self,
         [older, newer]: [u64; 2],
         made: &[&LedgerVolume],
-    ) -> Result<Option<Volumes>, BackupError> {
+    ) -> Result<Option<Volumes>, DoctorError> {
         if !self
             .timeline
             .seems_complete(older + 1..=newer, self.interrupt)?
@@ -105,20 +112,27 @@ impl Supply<'_> {
             ..RestoreOptions::newest(self.bound)
         };
         let target = Target::new(self.timeline, &options, &needed, self.interrupt);
-        let replayed = target.rebuild_keeping_slots(newer).and_then(|mut state| {
-            state.for_each_part(&mut |_, _| Ok(()))?;
-            state.volumes()
-        });
-        match replayed {
-            Ok(files) => Ok(Some(files)),
-            Err(error @ DoctorError::NothingDone { .. }) => {
-                note(&format!(
-                    "warning: the log cannot make a lost volume again: {error}"
-                ));
-                Ok(None)
-            }
-            Err(error) => Err(error.into()),
+        let mut state = target.rebuild_keeping_slots(newer)?;
+        state.for_each_part(&mut |_, _| Ok(()))?;
+        state.volumes().map(Some)
+    }
+}
+
+/// An older part of the log may be damaged, in cold storage or under another key. That must not keep the user from
+/// accepting the loss, so it becomes an `obstacle`, which the loss names.
+fn unless_unreadable<T>(
+    result: Result<Option<T>, DoctorError>,
+    obstacle: &mut Option<BackupError>,
+) -> Result<Option<T>, BackupError> {
+    match result.map_err(BackupError::from) {
+        Err(error)
+            if error.is_denied()
+                || matches!(error, BackupError::Doctor(DoctorError::NothingDone { .. })) =>
+        {
+            obstacle.get_or_insert(error);
+            Ok(None)
         }
+        result => result,
     }
 }
 
