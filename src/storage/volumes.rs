@@ -11,10 +11,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use holdfast_engine::Keyspace;
-use holdfast_engine::ledger::volumes;
-use holdfast_ledger::Unwritten;
 use holdfast_ledger::volume::VolumeName;
+use holdfast_ledger::{Unwritten, UnwrittenVolumes};
 use holdfast_metadata::Folder;
 use holdfast_wal::RemovedFile;
 
@@ -109,15 +107,12 @@ impl Store {
         self.known().damaged.remove(&name)
     }
 
-    /// Notes the volumes of a snapshot that begins. It does so between two batches, where no undo log names others.
+    /// Notes the volumes and gaps of a snapshot that begins. It does so between two batches, where no undo log names others.
     ///
     /// The file of a gap stays too. It may have turned up, or have intact pages.
-    pub(crate) fn begin_snapshot(&self, named: &[VolumeName], keyspace: &Keyspace) {
-        let unwritten = keyspace.volumes.to_write().map(|it| it.volume);
-        let gaps = volumes::all_listed(keyspace).filter(|it| it.2.is_gap);
-        let others = unwritten.chain(gaps.map(|it| it.2.volume));
-        let names = others.map(|it| it.name()).chain(named.iter().copied());
-        self.known().current = Some(names.collect());
+    pub(crate) fn begin_snapshot(&self, named: [&[VolumeName]; 2], in_memory: &UnwrittenVolumes) {
+        let unwritten = in_memory.to_write().map(|it| it.volume.name());
+        self.known().current = Some(named.concat().into_iter().chain(unwritten).collect());
     }
 
     /// Makes the file of a volume durable. Blocks.

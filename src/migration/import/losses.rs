@@ -31,8 +31,7 @@ pub(super) async fn check(
             losses.extend(Losses::of_path(path, &settings.names).iter());
         }
         // A pipe can be read only once.
-        if settings.on_loss == OnLoss::Refuse
-            && (reading == Reading::Served || !losses.is_empty())
+        if (reading == Reading::Served || settings.on_loss == OnLoss::Refuse && !losses.is_empty())
             && (path.is_file() || path.is_dir())
         {
             match source::read_into(&settings, &mut |_| Ok(())) {

@@ -139,7 +139,7 @@ pub(crate) fn start(
         written,
     };
     job.volumes
-        .begin_snapshot(&job.aux.volumes, &group.keyspace);
+        .begin_snapshot([&job.aux.volumes, &job.aux.gaps], &group.keyspace.volumes);
     let (sender, messages) = mpsc::channel();
     if let Err(error) = start_writer(group, job, messages) {
         group.keyspace.end_capture();

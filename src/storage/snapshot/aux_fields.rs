@@ -25,6 +25,8 @@ pub(crate) struct AuxFields {
     pub(crate) state: Vec<Field>,
     /// The volumes that the keys list. They are written for those who read only the head of the file.
     pub(crate) volumes: Vec<VolumeName>,
+    /// Those that were written off. They are written for the uploader, but not loaded.
+    pub(crate) gaps: Vec<VolumeName>,
     /// The backup of all shards that the snapshot is taken for. It is written, but not loaded.
     pub(crate) backup: Option<Vec<u8>>,
     /// Stored with the log position, so an image has none.
@@ -40,6 +42,7 @@ impl AuxFields {
         Self {
             state: Field::all_of(keyspace),
             volumes: volumes::named_by(keyspace),
+            gaps: volumes::gaps_of(keyspace),
             backup: None,
             format_level: keyspace.format_level(),
             uploads: keyspace.uploads.capture(),
@@ -53,11 +56,13 @@ impl AuxFields {
     /// The stream fails.
     pub(crate) fn write<W: Write>(&self, writer: &mut RdbWriter<W>) -> io::Result<()> {
         // First, because such a reader stops after a few fields.
-        if !self.volumes.is_empty() {
-            writer.aux(
-                volume::SNAPSHOT_FIELD,
-                &volume::names_to_field(&self.volumes),
-            )?;
+        for (field, names) in [
+            (volume::SNAPSHOT_FIELD, &self.volumes),
+            (volume::GAPS_FIELD, &self.gaps),
+        ] {
+            if !names.is_empty() {
+                writer.aux(field, &volume::names_to_field(names))?;
+            }
         }
         self.state.iter().try_for_each(|it| it.write(writer))?;
         if let Some(cut) = &self.backup {

@@ -85,6 +85,19 @@ fn an_import_lists_a_lost_volume_and_goes_on_only_if_that_is_allowed() {
 }
 
 #[test]
+fn an_unreadable_volume_is_no_loss_and_stops_an_import_before_it_changes_anything() {
+    let (source, _) = exported();
+    let (target, mut client) = start(Host::new("true"));
+    copy_folder(&source, &target, "files");
+    let file = &volumes_in(&target, "files")[0];
+    fs::remove_file(file).expect("removed");
+    fs::create_dir(file).expect("created");
+    let line = "HOLDFAST IMPORT out.rdb REPLACE ALLOWLOSS";
+    expect_status(&mut client, line, "cannot read a ledger's old entries");
+    expect(&mut client, &[("DBSIZE", "0")]);
+}
+
+#[test]
 fn a_bare_dump_brings_all_but_the_old_entries() {
     let (source, sale) = exported();
     expect(&mut source.client(), &[("SAVE", "OK")]);

@@ -238,6 +238,24 @@ def test_a_volume_in_cold_storage_is_no_loss_and_is_uploaded_again(scene, node):
     scene.run("trial", scene.url, variables=gateway.variables)
 
 
+def test_a_backup_keeps_a_volume_that_was_written_off_and_puts_it_back(scene, node):
+    scene.backup(node)
+    node.call("HOLDFAST", "HISTORY", "PURGE")
+    wait_for(lambda: node.call("INFO", "persistence").count("history_bases:1"), "the purge")
+    victim = stored(scene)[0]
+    copies = copies_of(node, victim)
+    good = copies[0].read_bytes()
+    for path in copies:
+        path.write_bytes(b"damaged")
+    assert node.call("LEDGER.WRITEOFF", "wallet", copies[0].name) == 1
+    for _ in range(2):
+        node.call("INCR", "later")
+        node.insist("SAVE")
+    back_up_without_log(scene, node)
+    assert victim.exists()
+    assert copies[0].read_bytes() == good
+
+
 def test_the_uploader_puts_the_nodes_volumes_back(scene, node):
     scene.backup(node)
     missing, damaged = (copies_of(node, it) for it in stored(scene)[:2])

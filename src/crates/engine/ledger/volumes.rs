@@ -20,7 +20,15 @@ pub fn named_by(keyspace: &Keyspace) -> Vec<VolumeName> {
     sorted_names(lists.flat_map(|(database, key)| listed_at(keyspace, database, key)))
 }
 
-/// The same without the keys that are staged or being imported, whose volumes may not have arrived yet.
+/// The gaps that any key lists.
+#[must_use]
+pub fn gaps_of(keyspace: &Keyspace) -> Vec<VolumeName> {
+    let lists = keyspace.volume_lists();
+    let listed = lists.flat_map(|(database, key)| listed_at(keyspace, database, key));
+    sorted_names(listed.map(Listed::toggled))
+}
+
+/// Like [`named_by`], without the keys that are staged or being imported, whose volumes may not have arrived yet.
 #[must_use]
 pub fn of_all_ledgers(keyspace: &Keyspace) -> Vec<VolumeName> {
     sorted_names(all_listed(keyspace).map(|it| it.2))

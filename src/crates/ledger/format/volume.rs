@@ -151,7 +151,10 @@ impl FromStr for VolumeName {
 /// The snapshot field that names the volumes which the snapshot needs. It precedes the keys.
 pub const SNAPSHOT_FIELD: &[u8] = b"hf-volumes";
 
-/// The value of [`SNAPSHOT_FIELD`].
+/// The field after it, which names the gaps. The snapshot does not need their files, but any copy of one must stay.
+pub const GAPS_FIELD: &[u8] = b"hf-gaps";
+
+/// The value of [`SNAPSHOT_FIELD`] or [`GAPS_FIELD`].
 #[must_use]
 pub fn names_to_field(names: &[VolumeName]) -> Vec<u8> {
     names.iter().flat_map(|it| it.0.to_be_bytes()).collect()

@@ -2,7 +2,7 @@
 
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::ledger::volumes;
+use holdfast_engine::ledger::{damage, volumes};
 use holdfast_ledger::volume::{self, VolumeName};
 use tracing::{info, warn};
 
@@ -76,7 +76,10 @@ fn take_back(core: &mut Core, gap: &Gap, file: &[u8]) {
         name,
     } = gap;
     let is_frozen = features::frozen_slots(core).is_some_and(|it| it.contains(&hash_slot(ledger)));
-    if is_frozen || !core.may_log_in_background(Space::Ordinary) {
+    // A broken ledger would keep its gap, and each round would log the file again.
+    let is_broken = damage(core.group.keyspace(), *database, ledger).is_some();
+    core.group.keyspace().observed.take_need();
+    if is_frozen || is_broken || !core.may_log_in_background(Space::Ordinary) {
         return;
     }
     core.tick();

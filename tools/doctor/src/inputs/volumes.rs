@@ -23,7 +23,7 @@ use std::sync::Arc;
 use holdfast_ledger::volume::{Volume, VolumeName};
 use holdfast_metadata::Folder;
 
-pub(crate) use self::naming::{listed_by_keys, named_by_snapshot};
+pub(crate) use self::naming::{gaps_of_snapshot, listed_by_keys, named_by_snapshot};
 pub(crate) use self::scratch::{Scratch, Shelf};
 use super::backup::error::BackupError;
 use super::backup::store::Store;

@@ -220,7 +220,10 @@ fn write_off(
     let mut lost = BTreeSet::new();
     while !args.is_done() {
         let word = args.next()?;
-        let volume = String::from_utf8_lossy(word).parse().ok();
+        let volume = String::from_utf8_lossy(word)
+            .trim_suffix(".vol")
+            .parse()
+            .ok();
         let unknown = || LedgerError::NoVolume(format!("{:.64}", word.escape_ascii().to_string()));
         lost.insert(
             volume

@@ -18,7 +18,7 @@ use super::trailer::{Verified, WithTrailer};
 use crate::base::progress::Interrupt;
 use crate::inputs::log::snapshot_position::head_fields;
 use crate::inputs::timeline::BaseFile;
-use crate::inputs::volumes::named_by_snapshot;
+use crate::inputs::volumes::{gaps_of_snapshot, named_by_snapshot};
 
 pub(super) const FOLDER: &str = "bases";
 const SUFFIX: &str = ".zst";
@@ -103,6 +103,13 @@ pub(super) fn position(
 pub(crate) fn volumes(store: &dyn Store, base: Base) -> Result<Vec<VolumeName>, BackupError> {
     let name = name_of(base);
     let names = zstd::Decoder::new(store.open(&name)?).and_then(named_by_snapshot);
+    names.map_err(|error| BackupError::of_stream(store.path_of(&name), error))
+}
+
+/// Those that it has written off.
+pub(crate) fn gaps(store: &dyn Store, base: Base) -> Result<Vec<VolumeName>, BackupError> {
+    let name = name_of(base);
+    let names = zstd::Decoder::new(store.open(&name)?).and_then(gaps_of_snapshot);
     names.map_err(|error| BackupError::of_stream(store.path_of(&name), error))
 }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use holdfast_engine::ledger::is_volume_list;
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{RdbReader, Record};
-use holdfast_ledger::volume::{SNAPSHOT_FIELD, VolumeName, names_in_field};
+use holdfast_ledger::volume::{GAPS_FIELD, SNAPSHOT_FIELD, VolumeName, names_in_field};
 
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
@@ -15,11 +15,20 @@ use crate::model::{Item, Offer, read_image_except};
 
 /// Reads the field at the start of a node's snapshot.
 pub(crate) fn named_by_snapshot(snapshot: impl Read) -> io::Result<Vec<VolumeName>> {
+    names_in(snapshot, SNAPSHOT_FIELD)
+}
+
+/// The volumes that a snapshot has written off. A copy of one may be the last.
+pub(crate) fn gaps_of_snapshot(snapshot: impl Read) -> io::Result<Vec<VolumeName>> {
+    names_in(snapshot, GAPS_FIELD)
+}
+
+fn names_in(snapshot: impl Read, field: &[u8]) -> io::Result<Vec<VolumeName>> {
     let read = || {
         let mut reader = RdbReader::new(BufReader::new(snapshot), None)?;
         loop {
             match reader.next_record()? {
-                Some(Record::Aux { name, value }) if name == SNAPSHOT_FIELD => {
+                Some(Record::Aux { name, value }) if name == field => {
                     return Ok(names_in_field(&value).collect());
                 }
                 Some(Record::Key(_)) | None => return Ok(Vec::new()),

@@ -22,7 +22,7 @@ use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::manifest::Sweep;
 use crate::inputs::backup::store::Store;
 use crate::inputs::timeline::Timeline;
-use crate::inputs::volumes::{self, Volumes, folder_beside, named_by_snapshot};
+use crate::inputs::volumes::{self, Volumes, folder_beside, gaps_of_snapshot, named_by_snapshot};
 
 /// A run that follows reads an unchanged file of the node again after this time.
 const VERIFY_PERIOD: Duration = Duration::from_secs(24 * 3600);
@@ -64,6 +64,8 @@ pub(super) struct Mending {
     turn: (BTreeSet<VolumeName>, Sweep),
     /// The node's files that the backup could replace, each with the newest snapshot that needs it.
     files: HashMap<PathBuf, (VolumeName, PathBuf)>,
+    /// Those of them that the node has written off. It takes one back that is put there.
+    gaps: BTreeSet<VolumeName>,
     verified: Verified,
 }
 
@@ -86,10 +88,13 @@ impl Mending {
         if lacking.is_empty() && catalog.volumes.is_empty() {
             return Ok(None);
         }
-        let mut files = HashMap::new();
+        let (mut files, mut gaps) = (HashMap::new(), BTreeSet::new());
         for base in source.bases()?.into_iter().filter(|_| source.is_current()) {
             let (folder, snapshot) = (folder_beside(&base.location), File::open(&base.location));
-            let names = snapshot.and_then(named_by_snapshot).unwrap_or_default();
+            let mut names = snapshot.and_then(named_by_snapshot).unwrap_or_default();
+            let written_off = File::open(&base.location).and_then(gaps_of_snapshot);
+            gaps = written_off.into_iter().flatten().collect();
+            names.extend(&gaps);
             let stored = names
                 .into_iter()
                 .filter(|it| catalog.volumes.contains_key(it));
@@ -106,6 +111,7 @@ impl Mending {
             lacking,
             turn: (round.take(&mut sweep, &stored, times), sweep),
             files,
+            gaps,
             verified: std::mem::take(verified),
         }))
     }
@@ -176,6 +182,7 @@ impl Mending {
                     };
                     match cause {
                         None => copied.mended.push(path),
+                        Some(_) if self.gaps.contains(&name) => {}
                         Some(cause) => copied.lost.extend([(name, error), (name, cause)]),
                     }
                 }

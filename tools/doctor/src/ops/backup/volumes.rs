@@ -104,7 +104,7 @@ pub(super) fn unusable(path: PathBuf, error: &BackupError) -> BackupError {
     BackupError::Damaged { path, what }
 }
 
-/// Deletes those of `names` that no base names, and returns them. It asks the bases and not the
+/// Deletes those of `names` that no base names, even as a gap, and returns them. It asks the bases and not the
 /// manifest, which may not know of another run's yet.
 pub(super) fn delete_unnamed(
     store: &dyn Store,
@@ -114,7 +114,8 @@ pub(super) fn delete_unnamed(
         return Ok(names);
     }
     for &base in Catalog::load(store)?.bases.keys() {
-        match base_object::volumes(store, base) {
+        let with_gaps = |named: Vec<_>| Ok([named, base_object::gaps(store, base)?].concat());
+        match base_object::volumes(store, base).and_then(with_gaps) {
             Ok(named) => named.iter().for_each(|it| _ = names.remove(it)),
             Err(error) if error.is_unreadable() => return Ok(BTreeSet::new()),
             Err(error) => return Err(error),

@@ -36,7 +36,7 @@ fn a_gap_fails_only_the_calls_that_may_need_it_until_its_volume_turns_up() {
             false,
         ),
         (&format!("LEDGER.WRITEOFF other {name}"), "-NOLEDGER", false),
-        (&format!("LEDGER.WRITEOFF w {name} {name}"), ":1", true),
+        (&format!("LEDGER.WRITEOFF w {name} {name}.vol"), ":1", true),
         (&format!("LEDGER.WRITEOFF w {name}"), ":0", false),
     ]);
     assert_eq!(
