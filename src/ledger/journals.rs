@@ -6,6 +6,7 @@ use holdfast_engine::ledger::shrink_largest_journal;
 
 use super::calls::writes;
 use crate::client::calls::Call;
+use crate::client::refusal::MemoryLimit;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
@@ -44,12 +45,32 @@ pub(crate) fn limit_sum(core: &mut Core) {
 /// Whether a call that has met a memory limit waits, because entries are on their way to the disk.
 #[cold]
 pub(crate) fn holds(core: &mut Core, session: &mut Session, call: &Call<'_>) -> bool {
-    if !writes(core, session, call) || core.features.ledgers.writer.is_failing() {
+    if !writes(core, session, call)
+        || core.features.ledgers.writer.is_failing()
+        || !can_make_room(core, session)
+    {
         return false;
     }
     let is_leaving = core.group.unwritten_volume_bytes() > 0 || shrink(core);
     push::deliver_pending(core, session);
     is_leaving
+}
+
+/// Whether the session would be below the limit that it has met, if all entries were on disk.
+fn can_make_room(core: &Core, session: &Session) -> bool {
+    let (users, maxmemory) = (&core.config.user_limits, core.config.maxmemory);
+    let limit = session
+        .usage
+        .reached_memory_limit
+        .get()
+        .and_then(|it| match it {
+            MemoryLimit::Node => Some(maxmemory),
+            MemoryLimit::User => users.bytes_max(&session.user.name, maxmemory),
+            MemoryLimit::Process => core.process_memory.data_bytes_max(),
+        });
+    let movable_bytes = core.group.keyspace().journal_bytes() + core.group.unwritten_volume_bytes();
+    let staying_bytes = eviction::counted_bytes(core).saturating_sub(movable_bytes as usize);
+    limit.is_some_and(|it| staying_bytes < it)
 }
 
 fn shrink(core: &mut Core) -> bool {

@@ -104,7 +104,10 @@ fn a_user_above_its_own_limit_can_only_repeat_a_payment() {
     expect(&mut shop, &[("AUTH shop x", "OK")]);
     let script = format!("EVAL \"return {PAY_IN_LUA}\" 0");
     let option = "'holdfast-maxmemory-users'";
+    // No volume could help this user, so the journal stays whole.
+    super::history::pay_many(&mut admin, "earlier");
     expect_parts(&mut shop, &[(PAY, option), (&script, option)]);
+    expect(&mut admin, &[(JOURNAL_LENGTH, "304")]);
     let entry = book(&mut admin, PAY);
     expect(&mut shop, &[(PAY, &entry)]);
 }

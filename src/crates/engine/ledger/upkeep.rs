@@ -13,8 +13,8 @@ use crate::execute::{Engine, Handler};
 use crate::hashing::hash_slot;
 use crate::keyspace::{DatabaseIndex, Keyspace};
 
-/// A smaller journal would free too little to be worth a file.
-const SHRUNK_BYTES_MIN: u64 = 16 << 10;
+/// How many journals one call tries to shrink. The next call goes on with smaller ones.
+const ATTEMPTS_MAX: usize = 64;
 
 /// Whether some ledger may need a step.
 #[must_use]
@@ -37,7 +37,11 @@ pub fn take_upkeep_step(engine: &mut Engine<'_>, is_writable: impl Fn(u16) -> bo
 
 /// Closes half of the largest journal that can spare it, however much that may hold. Returns whether there was one.
 pub fn shrink_largest_journal(engine: &mut Engine<'_>, is_writable: impl Fn(u16) -> bool) -> bool {
-    while let Some((SHRUNK_BYTES_MIN.., database, name)) = engine.keyspace.largest_journal() {
+    for _ in 0..ATTEMPTS_MAX {
+        let Some((upkeep::SHRUNK_BYTES_MIN.., database, name)) = engine.keyspace.largest_journal()
+        else {
+            break;
+        };
         let name = name.to_vec();
         if is_writable(hash_slot(&name)) && run(engine, database, &name, Handler::Write(shrink)) {
             return true;

@@ -13,6 +13,7 @@ use crate::format::account::Account;
 use crate::format::codec::Writer;
 use crate::format::date::Date;
 use crate::format::generations::Times;
+use crate::format::head::ENTRY_OVERHEAD_BYTES;
 use crate::format::head::Head;
 use crate::format::id::{Id, Uuid7};
 use crate::format::journal::{self, Change};
@@ -26,9 +27,6 @@ use crate::format::volume::{Listed, Volume};
 
 /// An update that has needed more memory does not keep it for the next.
 const KEPT_BYTES_MAX: usize = 16 << 10;
-
-/// About what a journal needs for an entry beside its value.
-const ENTRY_OVERHEAD_BYTES: usize = 8;
 
 /// Where the changes of a ledger go.
 pub trait Store {

@@ -22,6 +22,7 @@ pub use volume_list::VolumeList;
 use crate::books::source::{Journal, ReadOrder, Table};
 use crate::books::{Books, broken};
 use crate::error::LedgerError;
+use crate::format::head::ENTRY_OVERHEAD_BYTES;
 use crate::format::journal::{BlockWriter, Stored};
 use crate::format::part::Part;
 use crate::format::volume::{Listed, Volume};
@@ -134,8 +135,7 @@ impl<'a, 'k> AllEntries<'a, 'k> {
         &self,
         search: &Search,
     ) -> Result<(Vec<Stored<'static>>, Option<LedgerError>), LedgerError> {
-        let is_small = self.volumes.is_none() && self.journal.entries_count() <= SEARCHED_LEN_MAX;
-        let earlier = match is_small {
+        let earlier = match self.is_small() {
             true => Some((StreamId::MIN, (Vec::new(), None))),
             false => self.recalled(|it| Some((it.through.0, it.searches.get(search)?.clone()))),
         };
@@ -150,11 +150,29 @@ impl<'a, 'k> AllEntries<'a, 'k> {
             );
         }
         earlier.into_iter().for_each(|it| hits.offer(it));
-        let is_archived = search.reaches_old_entries() && self.missing_count() > 0;
+        let is_archived = self.missing_count() > 0
+            && (search.reaches_old_entries() || !self.lacks_only_old_entries());
         let obstacle = problem.map(LedgerError::Unreadable);
         let obstacle = obstacle.or(is_archived.then_some(LedgerError::Archived));
         let obstacle = obstacle.filter(|_| !hits.is_complete());
         Ok((hits.found, obstacle))
+    }
+
+    fn is_small(&self) -> bool {
+        self.volumes.is_none() && self.journal.entries_count() <= SEARCHED_LEN_MAX
+    }
+
+    /// Whether it is certain that all missing entries are of release 0.7.0. XTRIM can take later ones too, but leaves
+    /// their size in the head.
+    fn lacks_only_old_entries(&self) -> bool {
+        let all = || {
+            self.journal
+                .entries(StreamId::MIN, StreamId::MAX, ReadOrder::OldestFirst)
+        };
+        let is_old = |entry: Stored<'_>| entry.read(|it| it.user.is_none()) == Some(true);
+        let bytes_of = |entry: Stored<'_>| (entry.bytes.len() + ENTRY_OVERHEAD_BYTES) as u64;
+        all().next().is_some_and(is_old)
+            || self.is_small() && all().map(bytes_of).sum::<u64>() == self.books.head.journal.bytes
     }
 
     /// A block of the entries that follow an id. It is empty at the end.

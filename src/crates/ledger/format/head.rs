@@ -18,6 +18,9 @@ const NEWER_VERSION: u8 = b'3';
 /// That of release 0.7.0.
 const OLD_VERSION: u8 = b'1';
 
+/// About what a journal needs for an entry beside its value.
+pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 8;
+
 /// By [`Part::index`]. In release 0.7.0, each table had a random number that the head had too.
 pub(crate) type Marks = [i64; Part::COUNT];
 

@@ -11,6 +11,9 @@ use crate::format::part::Part;
 use crate::format::record::{Ending, Record};
 use crate::rules::payments;
 
+/// A smaller journal would free too little to be worth a file.
+pub const SHRUNK_BYTES_MIN: u64 = 16 << 10;
+
 /// Converts a ledger, releases one hold, drops one generation of ids or closes one volume, if any is due.
 pub fn step(books: &Books<'_>, update: &mut Update) -> Result<(), LedgerError> {
     books.check_exists()?;
@@ -28,9 +31,12 @@ pub fn step(books: &Books<'_>, update: &mut Update) -> Result<(), LedgerError> {
     booking::book(books, update, &fact)
 }
 
-/// Closes half of the journal to make room in memory, unless its consumers need those entries.
+/// Closes half of the journal to make room in memory. If its consumers need those entries, it tries a quarter, and so on.
 pub fn shrink(books: &Books<'_>, update: &mut Update) -> Result<(), LedgerError> {
-    match AllEntries::of(books)?.closable(books.head.journal.bytes) {
+    let entries = AllEntries::of(books)?;
+    let limits = (0..u64::BITS).map(|shift| books.head.journal.bytes >> shift);
+    let mut limits = limits.take_while(|&it| it >= SHRUNK_BYTES_MIN);
+    match limits.find_map(|it| entries.closable(it)) {
         Some((last, count)) => booking::book(books, update, &Fact::Close(last, count)),
         None => Ok(()),
     }

@@ -204,6 +204,22 @@ fn find_needs_no_entries_of_the_release_without_references() {
 }
 
 #[test]
+fn find_is_not_short_after_a_trim_of_entries_with_references() {
+    let (mut node, journal) = (Node::of(wallet()), "hf-ledger:{w}:journal");
+    for id in ["p0", "p1"] {
+        node.harness
+            .book(&format!("LEDGER.TRANSFER w {id} cash bob 1 REF order"));
+    }
+    node.harness
+        .run(&format!("XGROUP CREATE {journal} holdfast-journal $"));
+    assert_eq!(node.harness.run(&format!("XTRIM {journal} MAXLEN 1")), ":5");
+    let page = node.call("LEDGER.FIND w order");
+    let cursor = page.strip_suffix(" p1").filter(|it| *it != "0").unwrap();
+    let reply = node.call(&format!("LEDGER.FIND w order CURSOR {cursor}"));
+    assert!(reply.starts_with("-ARCHIVED"), "{reply}");
+}
+
+#[test]
 fn the_largest_journal_shrinks_first_unless_a_consumer_needs_it() {
     let mut harness = wallet();
     for (ledger, count) in [("held", 120), ("large", 60), ("small", 25)] {
@@ -223,4 +239,15 @@ fn the_largest_journal_shrinks_first_unless_a_consumer_needs_it() {
     }
     assert_eq!(lengths[..3], [":122:31:27", ":122:16:27", ":122:16:14"]);
     assert!(harness.keyspace.journal_bytes() < 33_000);
+
+    let journal = "hf-ledger:{held}:journal";
+    harness.run(&format!(
+        "XREADGROUP GROUP mail me COUNT 50 NOACK STREAMS {journal} >"
+    ));
+    harness.pass_ms(1000);
+    while shrink_largest_journal(&mut harness.engine(), |_| true) {}
+    let length: u32 = harness.run(&format!("XLEN {journal}"))[1..]
+        .parse()
+        .unwrap();
+    assert!((72..88).contains(&length), "{length}");
 }
