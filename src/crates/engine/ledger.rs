@@ -7,9 +7,10 @@
 //! | `volumes` | the volumes that keys list |
 //! | `upkeep` | what a leader does without a call |
 //! | `guard`, `refusals` | keep other commands away; settle refusals after a rollback |
-//! | `whole`, `comparison` | drop, restore and write-off; find the ids that a restore would lose |
+//! | `whole`, `comparison`, `controls` | drop, restore and write-off; the ids that a restore would lose; its routes and seals |
 
 mod comparison;
+mod controls;
 pub mod guard;
 mod keys;
 pub mod refusals;
@@ -24,6 +25,7 @@ pub use keys::{
     later_ids_key, owner_of, staged_key,
 };
 pub use store::{inspect, warm};
+pub(crate) use upkeep::verify_all;
 pub use upkeep::{damage, is_upkeep_due, shrink_largest_journal, take_upkeep_step};
 pub(crate) use values::{due_of, text_of};
 pub use whole::{is_arriving, is_head};

@@ -84,7 +84,7 @@ pub(crate) fn book(
             update.add_entry(&Change::Allow(route), None, now);
             update.set(Part::Routes, MARK_FIELD, |_| ());
             update.set(Part::Routes, &route.field(), |it| {
-                it.number(route.is_forcing)
+                it.number(route.is_forcing);
             });
         }
         Fact::Revoke(route) => {

@@ -364,7 +364,7 @@ impl<'a> Books<'a> {
     ) -> Result<(), LedgerError> {
         if let Some(table) = self.table(part)? {
             for_each_in(table, &mut |field, _| {
-                visit(field.to_bytes(&mut DecimalBuffer::new()))
+                visit(field.to_bytes(&mut DecimalBuffer::new()));
             });
         }
         Ok(())

@@ -74,7 +74,7 @@ impl Remake {
         let empty = self.empty.keyspace().replacement();
         match reader::load_some(path, &|key| self.has_key(key), empty) {
             Ok((data, at)) => {
-                self.replay_from(at.position.index + 1, data, Lineage::from(at.batch))
+                self.replay_from(at.position.index + 1, data, Lineage::from(at.batch));
             }
             Err(error) => debug!(%error, "cannot load a snapshot to make a volume again"),
         }
@@ -92,7 +92,7 @@ impl Remake {
                     match check_chain(&mut lineage, entry.index, entry.term, &payload)? {
                         Verdict::Valid { time_ms, body, .. } => {
                             self.for_each_own_effect(&body.joined(), |it| {
-                                drop(data.replay(&table, it, time_ms))
+                                drop(data.replay(&table, it, time_ms));
                             });
                             self.write_lost(&mut data);
                         }

@@ -72,7 +72,7 @@ pub fn damage(keyspace: &Keyspace, database: DatabaseIndex, name: &[u8]) -> Opti
     }
 }
 
-fn verify_all(books: &Books<'_>) -> Result<(), LedgerError> {
+pub(crate) fn verify_all(books: &Books<'_>) -> Result<(), LedgerError> {
     books.verify_all()
 }
 

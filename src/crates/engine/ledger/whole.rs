@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use holdfast_formats::Element;
-use holdfast_ledger::rules::{closing, controls, payments, restoring};
+use holdfast_ledger::rules::{closing, payments, restoring};
 use holdfast_ledger::volume::{Listed, Volume, VolumeName};
-use holdfast_ledger::{Books, Date, LedgerError, Part, Routes, is_head_of, seals_in};
+use holdfast_ledger::{Books, Date, LedgerError, Part, is_head_of};
 
 use super::comparison::Comparison;
+use super::controls::Controls;
 use super::keys::{Name, import_mark_key};
 use super::{due_of, store, text_of, volumes};
 use crate::context::{ReadContext, WriteContext};
@@ -136,28 +137,8 @@ pub(crate) fn restore(
             Err(LedgerError::NoLedger) => Err(LedgerError::NothingStaged),
             compared => compared,
         }?;
-    let table = |name: Name<'_>, part| {
-        context
-            .keyspace
-            .stored(context.database, context.key(&name.key(part)))
-    };
     check_level(context, staged)?;
-    let routes = |name| {
-        table(name, Part::Routes)
-            .map(|it| Routes::of(it))
-            .transpose()
-    };
-    let (restored_routes, present_routes) = (routes(staged)?.unwrap_or_default(), routes(live)?);
-    let seals = |name| {
-        table(name, Part::Seals)
-            .into_iter()
-            .flat_map(|it| seals_in(it))
-    };
-    let kept_count = seals(live)
-        .zip(seals(staged))
-        .take_while(|it| it.0 == it.1)
-        .count();
-    let seals = seals(live).skip(kept_count).map(|it| it.0).collect();
+    let controls = Controls::compare(&context.looking(), live, staged)?;
     comparison.discard(context.keyspace);
     delete(context, name)?;
     for (from, to) in staged.keys().zip(live.keys()) {
@@ -175,9 +156,7 @@ pub(crate) fn restore(
             restoring::forget(books, update, times)
         })?;
     }
-    if let Some(present) = present_routes {
-        keep_routes(context, name, &restored_routes, &present)?;
-    }
+    let seals = controls.keep_routes(context, name)?;
     let mut voided = Vec::new();
     for id in later_ids {
         if store::run(context, name, |books, update| {
@@ -220,26 +199,6 @@ fn keep_history(
     }
     let gaps = listed.iter().filter(|it| it.is_gap);
     write_off(context, name, &gaps.map(|it| it.volume.name()).collect()).map(drop)
-}
-
-fn keep_routes(
-    context: &mut WriteContext<'_>,
-    name: &[u8],
-    restored: &Routes,
-    present: &Routes,
-) -> Result<(), LedgerError> {
-    let [revoked, allowed] = restoring::route_changes(restored, present);
-    for route in revoked {
-        store::run(context, name, |books, update| {
-            controls::revoke(books, update, route)
-        })?;
-    }
-    for route in allowed {
-        store::run(context, name, |books, update| {
-            restoring::allow(books, update, route)
-        })?;
-    }
-    store::run(context, name, restoring::require_routes)
 }
 
 /// The ids that the staged books lack, and the holds that have ended since. The doctor

@@ -12,6 +12,9 @@ use crate::format::record::{OpenHold, Record};
 /// From so many open holds on they are indexed, until none is left.
 const INDEXED_COUNT_MIN: u64 = 256;
 
+/// The cursor of the next page, if there is one, and some ids.
+type Page = (Option<Vec<u8>>, Vec<Vec<u8>>);
+
 /// The member of the index for a hold and one of its accounts.
 pub(crate) fn member_of(account: &[u8], field: &[u8]) -> Vec<u8> {
     let mut writer = Writer::with_capacity(account.len() + field.len() + 2);
@@ -21,13 +24,8 @@ pub(crate) fn member_of(account: &[u8], field: &[u8]) -> Vec<u8> {
 }
 
 impl Books<'_> {
-    /// The ids of up to `count` holds that name an account, and the cursor of the next page. The first cursor is empty.
-    pub fn holds_of(
-        &self,
-        name: &[u8],
-        cursor: &[u8],
-        count: usize,
-    ) -> Result<(Option<Vec<u8>>, Vec<Vec<u8>>), LedgerError> {
+    /// Up to `count` open holds that name an account. The first cursor is empty.
+    pub fn holds_of(&self, name: &[u8], cursor: &[u8], count: usize) -> Result<Page, LedgerError> {
         let account = self.account(name)?.ok_or(LedgerError::NoAccount)?;
         let mut fields = Vec::new();
         if let Some(index) = self.table(Part::Parties)? {

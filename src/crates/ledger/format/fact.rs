@@ -108,6 +108,7 @@ impl<'a> Fact<'a> {
         )
     }
 
+    #[expect(clippy::too_many_lines, reason = "it has one arm for each kind")]
     pub(crate) fn write(&self, writer: &mut Writer) {
         let mut begin = |kind: u8, id: &[u8]| {
             writer.number(kind);
@@ -170,12 +171,12 @@ impl<'a> Fact<'a> {
                 writer.text(&volume.to_bytes());
                 writer.number(missing_count);
             }
-            Self::Allow(route) | Self::Revoke(route) => {
-                writer.number(if let Self::Allow(_) = self {
-                    b'a'
-                } else {
-                    b'x'
-                });
+            Self::Allow(route) => {
+                writer.number(b'a');
+                route.write(writer);
+            }
+            Self::Revoke(route) => {
+                writer.number(b'x');
                 route.write(writer);
             }
             Self::Seal(day) => {

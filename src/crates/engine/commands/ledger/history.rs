@@ -16,7 +16,7 @@ use crate::context::{Caller, ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{DatabaseIndex, Keyspace};
-use crate::ledger::{due_of, store, volumes, whole};
+use crate::ledger::{due_of, store, verify_all, volumes, whole};
 
 pub(super) const ENTRIES: Command<Handler> =
     Command::read("ledger.entries", Group::Module, entries)
@@ -214,7 +214,7 @@ fn write_off(
 ) -> Result<(), CommandError> {
     context.keyspace.require_level_ten("gaps in ledgers")?;
     let name = args.next()?;
-    store::read(&context.looking(), name, |books| books.verify_all())?;
+    store::read(&context.looking(), name, verify_all)?;
     let listed = volumes::with_gaps_of(context.keyspace, context.database, name);
     let listed: BTreeSet<_> = listed.iter().map(|it| it.volume.name()).collect();
     let mut lost = BTreeSet::new();

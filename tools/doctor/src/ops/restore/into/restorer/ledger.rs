@@ -4,7 +4,6 @@
 //! prefix, so that the next run finds what a killed one has left.
 
 use std::collections::BTreeSet;
-use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, RandomState};
 
 use holdfast_engine::ledger::{journal_key, keys_of, later_ids_key, owner_of, staged_key};
