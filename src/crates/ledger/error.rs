@@ -2,8 +2,6 @@
 
 use thiserror::Error;
 
-use crate::format::date::Date;
-
 /// Only `Refused` may follow a change of its call.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each has its text")]
@@ -31,7 +29,7 @@ pub enum LedgerError {
     )]
     NoRoute,
     #[error("SEALED the books are closed through {0}; send the payment with a later DATE")]
-    Sealed(Date),
+    Sealed(String),
     #[error("NOACCOUNT no such account")]
     NoAccount,
     #[error("NOHOLD no hold has this id")]

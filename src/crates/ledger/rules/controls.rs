@@ -37,7 +37,7 @@ pub(crate) fn check<'l>(
             if let Some(last) = books.sealed_through()?
                 && day <= last =>
         {
-            Err(LedgerError::Sealed(last))
+            Err(LedgerError::Sealed(last.to_string()))
         }
         _ => Ok(()),
     }
