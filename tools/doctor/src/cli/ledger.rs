@@ -75,6 +75,10 @@ pub(super) enum LedgerCommand {
     Export(ExportArguments),
     /// Write the evidence of a sealed period, and print its digest
     #[command(after_help = EXAMPLES)]
+    #[command(
+        override_usage = "holdfast-doctor ledger close [OPTIONS] <SOURCE> <LEDGER>
+           --through <DAY> --zone <ZONE> --output <PATH>"
+    )]
     Close(CloseArguments),
     /// Check a close, and its link to the previous one and to the books
     #[command(after_help = EXAMPLES)]
