@@ -1,4 +1,4 @@
-"""Compares a ledger's report with a recorded one, apart from the changes that docs/releases.md names."""
+"""Compares a ledger's replies and reports with recorded ones, apart from the changes that docs/releases.md names."""
 
 import json
 
@@ -7,6 +7,15 @@ NEW_COLUMNS = {
     "balances": {"held"},
     "export": {"kind", "original", "against", "forced", "entry_ms", "entry_sequence", "line"},
 }
+NEW_LINE_FIELDS = {"time", "date", "ref"}
+
+
+def as_recorded(command: list[str], reply: object) -> object:
+    """A reply without what a statement's lines have gained."""
+    match command[0], reply:
+        case "LEDGER.STATEMENT", [cursor, list(lines)]:
+            return [cursor, [{name: it for name, it in line.items() if name not in NEW_LINE_FIELDS} for line in lines]]
+    return reply
 
 
 def check_report(verb: str, report: str, recorded: str) -> None:

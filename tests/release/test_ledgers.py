@@ -11,7 +11,7 @@ from servers.resp3 import Client, ReplyError
 
 from .fixtures import json_lines, unpack
 from .record.ledgers import DECADES_SECONDS, reply_of
-from .reports import check_report
+from .reports import as_recorded, check_report
 
 RELEASE = "release-0.7.0"
 # The fixtures age. Their keys have TTLs, and their ledgers would forget ids.
@@ -142,7 +142,7 @@ def archive_all(ask_doctor, node):
 def check_replies(node, part, name, is_archived=True):
     with Client(node.port) as client:
         for command, recorded in json_lines(f"{RELEASE}/{part}/ledger/{name}.jsonl.zst"):
-            reply = reply_of(client, command)
+            reply = as_recorded(command, reply_of(client, command))
             if code_of(recorded) == "TOOOLD":
                 # An id with such an amount was refused, and so has no entry.
                 assert code_of(reply) == ("ARCHIVED" if is_archived else "TOOOLD" if command[-1] == "99999" else "entry"), command

@@ -9,7 +9,7 @@ from servers.resp3 import Client
 
 from .fixtures import json_lines, unpack
 from .record.ledgers import DECADES_SECONDS, reply_of
-from .reports import check_report
+from .reports import as_recorded, check_report
 
 RELEASES = ["release-0.8.0"]
 # The fixtures age. Their keys have TTLs, and their ledgers would forget ids.
@@ -60,7 +60,7 @@ def test_a_dropped_ledger_is_restored_with_its_volumes(server, ask_doctor, files
 def check_replies(node, fixture, name):
     with Client(node.port) as client:
         for command, recorded in json_lines(f"{fixture}/ledger/{name}.jsonl.zst"):
-            reply = reply_of(client, command)
+            reply = as_recorded(command, reply_of(client, command))
             if not isinstance(recorded, dict):
                 assert reply == recorded, command
             elif recorded.get("error", "").startswith("TOOOLD"):

@@ -14,7 +14,7 @@ from .wallet import SMALL_JOURNAL, volumes_of
 
 SUMMARY = "is intact (entries: 13, accounts: 4, open holds: 2, assets: 2)"
 # As in docs/doctor.md and docs/journals.md.
-READER = "+ledger.entries +ledger.account +ledger.get +ledger.scan +xrange +xrevrange +xinfo|stream +get"
+READER = "+ledger.entries +ledger.account +ledger.balance +ledger.get +ledger.scan +xrange +xrevrange +xinfo|stream +get"
 
 
 @contextlib.contextmanager

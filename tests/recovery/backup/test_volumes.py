@@ -251,7 +251,9 @@ def test_a_backup_keeps_a_volume_that_was_written_off_and_puts_it_back(scene, no
     for _ in range(2):
         node.call("INCR", "later")
         node.insist("SAVE")
-    back_up_without_log(scene, node)
+    # The purge may leave a gap in the backup's log.
+    report = json.loads(scene.run("backup", node.name, "--to", scene.url, "--json", "--keep", "1ms", status=(0, 1)))
+    assert (report["damage"], report["objects_expired"] > 0) == ([], True)
     assert victim.exists()
     assert copies[0].read_bytes() == good
 
