@@ -59,6 +59,7 @@ pub(super) enum Call {
     Page(List, Option<usize>),
     ScanAccounts,
     ScanHolds,
+    ScanVolumes,
     Holds(usize),
     Routes,
     Get(usize),
@@ -137,6 +138,7 @@ impl Call {
                 | Self::Page(..)
                 | Self::ScanAccounts
                 | Self::ScanHolds
+                | Self::ScanVolumes
                 | Self::Holds(_)
                 | Self::Routes
                 | Self::Get(_)
@@ -189,15 +191,7 @@ impl Call {
             Self::Set(account, setting) => ("SET", format!("{} {setting}", ACCOUNTS[account].0)),
             Self::Pay(number) => payments[number].command(&id_of(number), id_of, reference_of),
             Self::Control(control) => control.command(),
-            Self::Capture(number) => {
-                let (id, payment) = (id_of(number), &payments[number]);
-                let part = payment.hold.and_then(|it| it.part);
-                let part = part.map_or_default(|it| format!(" {}", amount(it)));
-                let date = payment
-                    .date_of(self)
-                    .map_or_default(|it| format!(" DATE {it}"));
-                ("CAPTURE", format!("{id}{part}{date}"))
-            }
+            Self::Capture(it) => ("CAPTURE", id_of(it) + &payments[it].capture_terms()),
             Self::Void(number) => ("VOID", id_of(number)),
             Self::Balance(account) => ("BALANCE", ACCOUNTS[account].0.to_owned()),
             Self::BalanceAt(account, ms) => ("BALANCE", format!("{} AT {ms}", ACCOUNTS[account].0)),
@@ -224,6 +218,7 @@ impl Call {
             }
             Self::ScanAccounts => ("SCAN", "0 ACCOUNTS COUNT 9999".to_owned()),
             Self::ScanHolds => ("SCAN", "0 HOLDS COUNT 9999".to_owned()),
+            Self::ScanVolumes => ("SCAN", "0 VOLUMES".to_owned()),
             Self::Holds(account) => (
                 "HOLDS",
                 format!("{} COUNT 9999 CURSOR 0", ACCOUNTS[account].0),
@@ -368,6 +363,14 @@ impl Payment {
 
     pub(super) fn lifetime_ms(&self) -> Option<u64> {
         self.hold?.lifetime_ms
+    }
+
+    /// What follows the id in its CAPTURE.
+    fn capture_terms(&self) -> String {
+        let part = self.hold.and_then(|it| it.part);
+        let part = part.map_or_default(|it| format!(" {}", amount(it)));
+        let date = self.date.filter(|_| self.hold.is_some());
+        part + &date.map_or_default(|it| format!(" DATE {it}"))
     }
 
     /// The DATE of one of its calls.

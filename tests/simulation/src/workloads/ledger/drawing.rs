@@ -66,6 +66,7 @@ impl Ledger {
             6 | 7 => self.chance.any(&[
                 Call::ScanAccounts,
                 Call::ScanHolds,
+                Call::ScanVolumes,
                 Call::Holds(account),
                 Call::Routes,
             ]),

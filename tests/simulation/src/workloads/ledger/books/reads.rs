@@ -40,10 +40,29 @@ impl Books {
             Call::Holds(account) => self.check_holds(reply, position, |leg| {
                 leg.from == account || leg.to == account
             }),
+            Call::ScanVolumes => self.check_volumes(whole_of(reply)?),
             Call::Routes => self.check_routes(reply, position),
             Call::Get(number) => self.check_state(number, sending, reply),
             _ => self.check_journal(reply, position),
         }
+    }
+
+    /// They divide the first entries among them. Each is given by its first and last entry and its count.
+    fn check_volumes(&self, volumes: &[Reply]) -> Result<(), String> {
+        let mut rest = &self.entries[..];
+        for volume in volumes {
+            let Reply::Value(Some(bytes)) = volume else {
+                return Err("that is no volume".to_owned());
+            };
+            let words = Vec::from_iter(bytes.as_chunks().0.iter().copied().map(u64::from_le_bytes));
+            let own = rest
+                .split_off(..words[4] as usize)
+                .ok_or("the books have fewer entries")?;
+            let ends = [own.first(), own.last()].map(|it| it.map(|entry| entry[0].clone()));
+            let listed = [0, 2].map(|at| Some(format!("{}-{}", words[at], words[at + 1])));
+            require(ends == listed, &format!("a volume should have {ends:?}"))?;
+        }
+        Ok(())
     }
 
     fn check_holds(
