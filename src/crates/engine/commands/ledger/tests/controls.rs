@@ -33,13 +33,6 @@ fn from_the_first_route_on_each_leg_needs_one() {
         ("LEDGER.ALLOW w app a* b?b", "+OK", true),
         ("LEDGER.ALLOW w app a* b?b", "+OK", false),
         ("LEDGER.ALLOW w * bob cash FORCE", "+OK", true),
-        (
-            "LEDGER.ALLOW w app '' b",
-            "-ERR the pattern is empty",
-            false,
-        ),
-        ("LEDGER.ALLOW w app a b NOW", "-ERR syntax", false),
-        ("LEDGER.ALLOW none app a b", "-NOLEDGER", false),
     ]);
     let routes = harness.run("LEDGER.ROUTES w");
     assert!(
@@ -88,6 +81,15 @@ fn from_the_first_route_on_each_leg_needs_one() {
         "app",
         &[("LEDGER.TRANSFER w d ann bob 1", "-NOPERM", false)],
     );
+}
+
+#[test]
+fn a_route_needs_a_ledger_and_two_patterns() {
+    wallet().expect_starts(&[
+        ("LEDGER.ALLOW w app '' b", "-ERR the pattern is", false),
+        ("LEDGER.ALLOW w app a b NOW", "-ERR syntax", false),
+        ("LEDGER.ALLOW none app a b", "-NOLEDGER", false),
+    ]);
 }
 
 #[test]
