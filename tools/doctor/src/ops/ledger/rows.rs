@@ -173,7 +173,7 @@ impl<'d> Details<'d> {
                     lifetime.map_or_default(|it| Cell::Time(it.deadline_ms.unsigned_abs()));
             }
             Change::Void(hold) | Change::Expire(hold) | Change::Release(hold) => {
-                details.add_hold(hold)
+                details.add_hold(hold);
             }
             Change::Allow(route) | Change::Revoke(route) => {
                 [details.grantee, details.leg[1], details.leg[2]] =

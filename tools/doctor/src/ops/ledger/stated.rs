@@ -68,8 +68,11 @@ pub(super) fn after_gaps(
     tally_of(accounts, &sums)
 }
 
-/// Visits each sum that an entry states, with what that has gained if the entry shows it.
-fn for_each_sum(change: &Change<'_>, visit: &mut dyn FnMut(&[u8], Figure, Money, Option<i128>)) {
+/// It gets an account, one of its sums, and what that has gained if the entry shows it.
+type Visitor<'v> = &'v mut dyn FnMut(&[u8], Figure, Money, Option<i128>);
+
+/// Visits each sum that an entry states.
+fn for_each_sum(change: &Change<'_>, visit: Visitor<'_>) {
     for leg in change.payment().iter().flat_map(|it| &it.legs) {
         for (side, gain) in [(&leg.from, -leg.amount.units), (&leg.to, leg.amount.units)] {
             visit(side.account, Figure::Balance, side.balance, Some(gain));
@@ -77,7 +80,7 @@ fn for_each_sum(change: &Change<'_>, visit: &mut dyn FnMut(&[u8], Figure, Money,
     }
     match change {
         Change::Hold(hold, ..) => {
-            visit(hold.from, Figure::Held, hold.held, Some(hold.amount.units))
+            visit(hold.from, Figure::Held, hold.held, Some(hold.amount.units));
         }
         Change::Void(hold) | Change::Expire(hold) | Change::Release(hold) => {
             visit(hold.from, Figure::Held, hold.held, Some(-hold.amount.units));
@@ -92,7 +95,7 @@ fn for_each_sum(change: &Change<'_>, visit: &mut dyn FnMut(&[u8], Figure, Money,
             );
         }
         Change::Capture(payment, held) => {
-            visit(payment.legs[0].from.account, Figure::Held, *held, None)
+            visit(payment.legs[0].from.account, Figure::Held, *held, None);
         }
         _ => {}
     }

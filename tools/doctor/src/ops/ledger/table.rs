@@ -164,7 +164,7 @@ impl<'t> Table<'t> {
             self.line.push(b':');
             match cell {
                 _ if let Some(bytes) = cell.text() => {
-                    json::text(&text::escaped(&bytes), &mut self.line)
+                    json::text(&text::escaped(&bytes), &mut self.line);
                 }
                 Cell::Null => self.line.extend_from_slice(b"null"),
                 Cell::Number(_) | Cell::Flag(_) => self.put(cell)?,

@@ -25,11 +25,13 @@ pub(super) const ACCOUNT: &str = "account";
 const GROUP: &str = "group";
 pub(super) const SUM: &str = "sum";
 
+/// The payer of an open hold, and what is left of it.
+type Held = (Box<[u8]>, i128);
+
 #[derive(Default)]
 pub(super) struct Tally {
     pub(super) accounts: HashMap<Box<[u8]>, Account>,
-    /// The payer of each open hold, and what is left of it.
-    holds: HashMap<Box<[u8]>, (Box<[u8]>, i128)>,
+    holds: HashMap<Box<[u8]>, Held>,
 }
 
 pub(super) struct Account {
@@ -57,7 +59,7 @@ impl Tally {
         }
         match change {
             Change::Open(terms, decimals) => {
-                _ = self.account(terms.account, terms.asset, *decimals)
+                _ = self.account(terms.account, terms.asset, *decimals);
             }
             Change::Hold(hold, ..) => {
                 self.account(hold.from, hold.asset, hold.amount.decimals)
@@ -71,7 +73,7 @@ impl Tally {
             }
             Change::Capture(payment, _) => self.draw(payment.id, i128::MAX),
             Change::Void(hold) | Change::Expire(hold) | Change::Release(hold) => {
-                self.draw(hold.id, i128::MAX)
+                self.draw(hold.id, i128::MAX);
             }
             _ => {}
         }

@@ -109,7 +109,7 @@ impl Values {
             Cell::Entry(entry) => write!(self.bytes, "{entry}")?,
             Cell::Money(money) => self.bytes.extend(scaled(money)?.to_be_bytes()),
             Cell::Time(number) | Cell::Number(number) => {
-                self.numbers.push(number.try_into().unwrap_or(i64::MAX))
+                self.numbers.push(number.try_into().unwrap_or(i64::MAX));
             }
             Cell::Date(day) => self
                 .numbers
