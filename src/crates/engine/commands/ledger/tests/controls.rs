@@ -40,7 +40,7 @@ fn from_the_first_route_on_each_leg_needs_one() {
         "{routes}"
     );
     assert!(
-        routes.ends_with("user|$3|app|$4|from|$2|a*|$2|to|$3|b?b|$5|force|:0|"),
+        routes.ends_with("user|$3|app|$4|from|$2|a*|$2|to|$3|b?b|$5|force|:0"),
         "{routes}"
     );
     harness.expect_of(
@@ -76,7 +76,7 @@ fn from_the_first_route_on_each_leg_needs_one() {
         ("LEDGER.REVOKE w app a* b?b", ":1", true),
         ("LEDGER.TRANSFER w c cash bob 1", "1", true),
     ]);
-    assert_eq!(harness.run("LEDGER.ROUTES w"), "*0|");
+    assert_eq!(harness.run("LEDGER.ROUTES w"), "*0");
     harness.expect_of(
         "app",
         &[("LEDGER.TRANSFER w d ann bob 1", "-NOPERM", false)],
