@@ -109,6 +109,7 @@ impl Generator {
             (_, "json" | "json-string") => &["1", "\"m\""],
             (_, "path") => &["$", "$.*", ".a"],
             (_, "subcommand") => &["GETREG", "TODENSE"],
+            (_, "yyyy-mm-dd") => &["1969-12-31"],
             (_, "start" | "min" | "fromTimestamp" | "bt") => &["-", "0"],
             (_, "end" | "stop" | "max" | "toTimestamp") => &["+", "2"],
             _ => &["m", "m", "1", "3"],

@@ -40,7 +40,8 @@ const JSON: &str = r#"JSON.SET K $ {"a":[1,M],"n":1,"b":true,"s":M}"#;
 const SERIES: &str = "TS.ADD K 1 1 LABELS m 1 marker M";
 const STREAM: &str = "XADD K 1 m M; XADD K 2 m M; XGROUP CREATE K m 0; XGROUP CREATE K STREAMS 0; \
                       XREADGROUP GROUP m m COUNT 1 STREAMS K >";
-const LEDGER: &str = "LEDGER.OPEN K m M OVERDRAFT UNLIMITED; LEDGER.OPEN K 1 M; LEDGER.HOLD K 1 m 1 1; LEDGER.TRANSFER K 3 m 1 1";
+const LEDGER: &str = "LEDGER.OPEN K m M OVERDRAFT UNLIMITED; LEDGER.OPEN K 1 M; LEDGER.HOLD K 1 m 1 1; LEDGER.TRANSFER K 3 m 1 1; \
+                      LEDGER.ALLOW K m m m";
 /// A rule with an open bucket, and one whose destination is gone. They fail on other types.
 const RULES: &str = "TS.CREATERULE a b AGGREGATION max 1; TS.MADD a 2 1; TS.CREATE gone; \
                      TS.CREATERULE a gone AGGREGATION max 1; DEL gone";
