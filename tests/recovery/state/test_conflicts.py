@@ -46,7 +46,8 @@ def test_a_client_that_connects_during_a_recovery_needs_the_recovered_password(s
     # The server runs the doctor beside it. This one delivers that snapshot, once the gate opens.
     copy, gate, stand_in = shutil.copy(server, files), files / "gate", files / "holdfast-doctor"
     os.mkfifo(gate)
-    stand_in.write_text(f'#!/bin/sh\ncat "{gate}"\ncp "{source.directory}/dump.rdb" "$4"\n')
+    report = """echo '{"version": 1}'"""
+    stand_in.write_text(f'#!/bin/sh\ncat "{gate}"\ncp "{source.directory}/dump.rdb" "$4"\n{report}\n')
     stand_in.chmod(0o755)
     with Node(copy, next(scene.numbers), ("--import", str(backup))) as node, Client(node.port) as early:
         gate.write_text("")
